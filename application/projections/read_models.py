@@ -123,6 +123,13 @@ class ProjectionStatus:
     wanted: int | None
     barrier: int | None
     positions: Sequence[int]
+    stopped_at: int | None
+    traceback: str
+    version: int | None
+    build_version: int | None
+    build_position: int | None
+    previous_version: int | None
+    built_in: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -68,5 +68,5 @@ class PipelineQuery:
 
     def behind_s(self) -> float:
         """Return the lag of the slowest read model, or 0 if it is normal."""
-        lag_s = max(model.lag_s for model in self._projections())
+        lag_s = max(model.lag_s for model in self._projections() if model.built_in)
         return lag_s if lag_s > NORMAL_LAG_S else 0.0

@@ -64,6 +64,7 @@ _EXPECTED_FORMATS = {
     "warehouse_service": "manual, an http(s):// URL or package.module:factory",
     "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
+    "projections": "module:Class, such as shop.reports:DailyRevenue",
     "mail_language": "a language tag, such as en or pt-BR",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
     "web_proxy": "an IP address or network, such as 10.0.0.0/8",
@@ -140,6 +141,9 @@ class Settings(BaseModel):
     )
     replica_lag_s: Seconds = Field(10.0, description="maximum replication lag at which a replica is still used")
     replica_wait_s: Seconds = Field(5.0, description="how long to wait for a replica to reach the --at-least position")
+    projections: tuple[Annotated[str, Field(pattern=f"^{_FACTORY}$")], ...] = Field(
+        (), description="custom projections, each as module:Class"
+    )
     broker_url: SecretStr = Field(
         SecretStr("pgmq://"),
         description="message broker: pgmq:// (the same database), amqp:// or amqps:// (separate nodes with `;`), "
@@ -367,7 +371,7 @@ class Settings(BaseModel):
 
 
 TYPO_SIMILARITY = 0.85
-_LISTS = ("risk_countries", "optional_emails")
+_LISTS = ("projections", "risk_countries", "optional_emails")
 
 
 def load(

@@ -12,10 +12,11 @@ from orderwright.application.support.lazy_imports import loader
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import roles
     from orderwright.entrypoints.bootstrap.broker_admin import broker_definitions
+    from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
     from orderwright.entrypoints.bootstrap.role_config import settings_of
     from orderwright.entrypoints.bootstrap.runtime import Runtime
-    from orderwright.entrypoints.bootstrap.schema import Migrations, Projections, migration_sql
+    from orderwright.entrypoints.bootstrap.schema import Migrations, migration_sql
     from orderwright.infrastructure.embedded.shared import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.serialization.json_schemas import export_schemas
@@ -47,7 +48,8 @@ __getattr__ = loader(
         "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
         "entrypoints.bootstrap.queues": ("DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"),
         "entrypoints.bootstrap.runtime": ("Runtime",),
-        "entrypoints.bootstrap.schema": ("Migrations", "Projections", "migration_sql"),
+        "entrypoints.bootstrap.schema": ("Migrations", "migration_sql"),
+        "entrypoints.bootstrap.projections": ("Projections",),
         "entrypoints.bootstrap.role_config": ("settings_of",),
     },
     roles="entrypoints.bootstrap.roles",

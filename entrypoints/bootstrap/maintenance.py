@@ -1,6 +1,9 @@
 """Administrative operations on the database: migrations, read model rebuilds and job queue repair."""
 
 from typing import TYPE_CHECKING
+from urllib.parse import quote, urlencode
+
+from psycopg.conninfo import conninfo_to_dict
 
 from orderwright.application.settings.model import Settings
 from orderwright.entrypoints.bootstrap.role_config import policy
@@ -21,6 +24,14 @@ class Maintenance:
     def require_schema(self) -> None:
         """Migrate the embedded database. Raises `Misconfigured` if an external one has pending migrations."""
         self._storage.migrated_dsn()
+
+    def database_url(self) -> str:
+        """Return the configured URL, or that of the embedded database, including the password."""
+        if self._settings.database_url:
+            return self._settings.database_url.get_secret_value()
+        parts = conninfo_to_dict(self._storage.migrated_dsn())
+        options = urlencode({name: parts[name] for name in ("host", "port", "user", "password")}, quote_via=quote)
+        return f"postgresql:///{parts['dbname']}?{options}"
 
     def rebuild_job_queue(self, on_progress: "Progress") -> "RebuildResult":
         """Insert the jobs that follow from the events and are missing."""

@@ -14,7 +14,7 @@ from orderwright.application.settings.model import Settings
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.durability import require_durability
-from orderwright.entrypoints.bootstrap.schema import Migrations, Projections
+from orderwright.entrypoints.bootstrap.schema import Migrations
 from orderwright.infrastructure.embedded.shared import embedded_server
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
@@ -28,6 +28,7 @@ from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, Pos
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
     from orderwright.infrastructure.embedded import EmbeddedPostgres
 
@@ -148,9 +149,11 @@ class Storage:
         """Return the migration runner."""
         return Migrations(self.direct_dsn())
 
-    def projections(self) -> Projections:
+    def projections(self) -> "Projections":
         """Return the interface that updates, rebuilds and verifies read models."""
-        return Projections(self.migrated_dsn(), direct=self.direct_dsn())
+        from orderwright.entrypoints.bootstrap.projections import Projections
+
+        return Projections(self.migrated_dsn(), direct=self.direct_dsn(), paths=self._settings.projections)
 
     def read_models(self) -> "ReplicaRouter":
         """Return the router for read model queries."""

@@ -1,4 +1,4 @@
-"""Commands that need no database: `config show` and `schemas export`."""
+"""`orderwright config` and `orderwright schemas`: print the configuration and export JSON Schemas."""
 
 from pathlib import Path
 from typing import Annotated
@@ -8,7 +8,7 @@ import typer
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 
-config = group("config", "Show the startup configuration. Works offline.")
+config = group("config", "Show the startup configuration.")
 schemas = group("schemas", "Export JSON Schemas of orders and events. Works offline.")
 
 
@@ -30,6 +30,16 @@ def show(
     cli.rows(rows, ["setting", "value", "origin"] if origin else ["setting", "value"])
     if cli.output_format == "table":
         cli.echo("live settings may override some of these values; see `orderwright settings get`")
+
+
+@command(config, "database-url")
+def database_url(cli: Cli) -> None:
+    """Print the database URL, including its password, for psql and other clients.
+
+    The embedded database accepts connections only while an Orderwright process, such as `orderwright dev`, is running.
+    """
+    with cli.runtime() as runtime:
+        print(runtime.maintenance.database_url())
 
 
 @command(schemas, "export")

@@ -14,10 +14,14 @@ app = group("migrate", "Apply and inspect database schema migrations.")
 
 @command(app, "up")
 def up(cli: Cli) -> None:
-    """Apply pending migrations. Safe to repeat or to run concurrently."""
+    """Apply pending migrations and create new projections' tables. Safe to repeat or to run concurrently."""
     with cli.runtime() as runtime:
         applied = runtime.maintenance.migrations().up(on_progress=lambda name: cli.echo(f"applied {name}"))
-    cli.echo(f"{len(applied)} applied" if applied else "nothing to do: the database is up to date")
+        created = runtime.maintenance.projections().install() if cli.settings.projections else []
+    for name in created:
+        cli.echo(f"created the tables of {name}")
+    if applied or not created:
+        cli.echo(f"{len(applied)} applied" if applied else "nothing to do: the database is up to date")
 
 
 @command(app, "status", data=True)

@@ -4,6 +4,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 
 ProgressCallback = Callable[[int, int], None]
 
@@ -27,11 +28,16 @@ def progress(label: str) -> Iterator[ProgressCallback]:
 
 def _line_reporter(label: str) -> ProgressCallback:
     next_at = time.monotonic() + REPORT_INTERVAL_S
+    first: tuple[float, int] | None = None  # resumed work does not start at zero
 
     def show(done: int, total: int) -> None:
-        nonlocal next_at
-        if time.monotonic() >= next_at:
-            next_at = time.monotonic() + REPORT_INTERVAL_S
-            sys.stderr.write(f"{label}: {done} of {total}\n")
+        nonlocal next_at, first
+        now = time.monotonic()
+        started_at, started_from = first = first or (now, done)
+        if now >= next_at:
+            next_at, eta = now + REPORT_INTERVAL_S, ""
+            if started_from < done < total:
+                eta = f", ETA {timedelta(seconds=round((total - done) * (now - started_at) / (done - started_from)))}"
+            sys.stderr.write(f"{label}: {done} of {total}{eta}\n")
 
     return show

@@ -1,33 +1,109 @@
-"""`orderwright projections`: show read model lag and change partition counts."""
+"""`orderwright projections`: monitor, compare, switch, roll back and partition projections."""
 
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
+from orderwright.entrypoints.cli.replay import run_replay
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Projections
 
-app = group("projections", "Show read model lag and change partition counts.")
+app = group("projections", "Monitor, compare, switch, roll back and partition projections.")
 
-COLUMNS = ["name", "state", "partitions", "wanted", "position", "head", "lag_events", "lag_s", "reason"]
+COLUMNS = ["name", "state", "partitions", "wanted", "position", "head", "lag_events", "lag_s", "reason", "version"]
 POLL_INTERVAL_S = 0.1
 Names = Annotated[list[str] | None, typer.Argument(help="projection names (default: all)", metavar="NAME")]
+Name = Annotated[str, typer.Argument(help="projection name")]
 
 
 @command(app, "status", data=True)
 def status(cli: Cli, names: Names = None) -> None:
-    """Show the position and lag of each read model's slowest partition."""
+    """Show each projection's version, position and lag, and the event and traceback if it has stopped."""
     with cli.runtime() as runtime:
-        rows = [
-            asdict(projection) | {"lag_s": round(projection.lag_s, 1)}
-            for projection in runtime.queries.projection_status(names)
-        ]
-    cli.rows(rows, COLUMNS)
+        projections = runtime.maintenance.projections()
+        lines = projections.status(names, configured=projections.configured_names())
+    cli.rows([asdict(line) | {"lag_s": round(line.lag_s, 1)} for line in lines], COLUMNS)
+    for line in lines if cli.output_format == "table" else ():
+        if line.version is None:
+            cli.echo(f"{line.name} has no tables yet: run `orderwright replay {line.name}`")
+        if line.build_version:
+            cli.echo(f"{line.name}: a build of version {line.build_version} is at position {line.build_position}")
+        if line.state == "stopped":
+            for text in (f"{line.name} stopped: {line.reason}", *line.traceback.splitlines()):
+                cli.echo(text)
+
+
+@command(app, "wait")
+def wait(
+    cli: Cli,
+    names: Names = None,
+    *,
+    position: Annotated[int | None, typer.Option(min=0, help="event position (default: the newest event)")] = None,
+    timeout: Annotated[float, typer.Option(min=0, max=86_400, help="seconds to wait")] = 30.0,
+) -> None:
+    """Wait until projections have applied all events up to a position."""
+    with cli.runtime() as runtime:
+        projections = runtime.maintenance.projections()
+        reached = projections.wait(names, position, timeout_s=timeout, configured=projections.configured_names())
+    cli.echo(f"reached position {reached}")
+
+
+@command(app, "diff", data=True)
+def diff(
+    cli: Cli, name: Name, limit: Annotated[int, typer.Option(min=0, max=10_000, help="example rows per table")] = 20
+) -> None:
+    """Compare the build from `replay --no-switch` with the live tables, at the same event position."""
+    with cli.runtime() as runtime:
+        tables = runtime.maintenance.projections().diff(name, limit=limit)
+    cli.rows(
+        map(asdict, tables), ["table", "position", "added", "removed", "changed", "columns_added", "columns_removed"]
+    )
+    examples = [_describe_change(table.table, example) for table in tables for example in table.examples]
+    if examples and cli.output_format == "table":
+        cli.rows(examples, ["table", "change", "key", "values"])
+
+
+@command(app, "switch", data=True)
+def switch(cli: Cli, name: Name) -> int:
+    """Catch up the build from `replay --no-switch` and make it live atomically. The old tables are kept."""
+    with cli.runtime() as runtime:
+        return run_replay(cli, runtime.maintenance.projections(), [name], resume="required")
+
+
+@command(app, "rollback", data=True)
+def rollback(cli: Cli, name: Name) -> None:
+    """Restore the tables that the last switch replaced, and drop the current ones.
+
+    If this command runs with the earlier code, the tables catch up first. Otherwise they lag until a projector runs it.
+    """
+    with cli.runtime() as runtime:
+        result = runtime.maintenance.projections().rollback(name)
+    cli.object(asdict(result))
+    if result.caught_up:
+        cli.echo(f"{name} is now version {result.version}: restart any projector that runs another version")
+    else:
+        cli.echo(
+            f"{name} is back at position {result.position} and needs the earlier code to catch up: "
+            f"run the projector with version {result.version}"
+        )
+
+
+@command(app, "drop")
+def drop(
+    cli: Cli,
+    name: Name,
+    *,
+    keep_live: Annotated[bool, typer.Option("--keep-live", help="drop only the build and the rollback copy")] = False,
+) -> None:
+    """Drop the tables and checkpoint of a projection that is no longer in the `projections` setting."""
+    with cli.runtime() as runtime:
+        runtime.maintenance.projections().drop(name, keep_live=keep_live)
+    cli.echo(f"dropped the build and the rollback copy of {name}" if keep_live else f"dropped {name}")
 
 
 @command(app, "partition", data=True)
@@ -70,3 +146,13 @@ def _wait_for_repartition(projections: "Projections", names: list[str] | None, w
             return True
         sleep(POLL_INTERVAL_S)
     return False
+
+
+def _describe_change(table: str, example: dict[str, Any]) -> dict[str, str]:
+    key, live, new = example["key"], example["live"], example["new"]
+    if live and new:
+        values = [f"{name}: {live[name]} -> {new[name]}" for name in new if name in live and live[name] != new[name]]
+    else:
+        values = [f"{name}: {value}" for name, value in (live or new).items() if name not in key]
+    key_text = ", ".join(f"{name}={value}" for name, value in key.items())
+    return {"table": table, "change": example["change"], "key": key_text, "values": ", ".join(values)}

@@ -1,13 +1,13 @@
 """`orderwright replay`: rebuild or verify read models from the event log."""
 
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL
+from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL, Usage
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 
@@ -24,21 +24,30 @@ def replay(
     verify: Annotated[
         bool, typer.Option("--verify", help="compare read models with the events, without rebuilding")
     ] = False,
+    no_switch: Annotated[
+        bool, typer.Option("--no-switch", help="only build; continue with `projections diff` and `projections switch`")
+    ] = False,
+    restart: Annotated[bool, typer.Option("--restart", help="discard an earlier build instead of resuming it")] = False,
 ) -> int:
     """Rebuild read models in shadow tables, and switch to them once they have caught up.
 
-    Readers see no change until the switch. A replay repeats no side effects, such as payments or emails.
+    Readers see no change until the switch. A replay repeats no side effects, such as payments or emails. An
+    interrupted replay resumes where it stopped, unless the projection's code has changed.
     """
+    if verify and (no_switch or restart):
+        raise Usage("--verify builds nothing: remove --no-switch and --restart")
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         if dry_run:
             return _dry_run(cli, projections, names)
-        return _verify(cli, projections, names) if verify else _replay(cli, projections, names)
+        if verify:
+            return _verify(cli, projections, names)
+        return run_replay(cli, projections, names, resume="never" if restart else "if_possible", build_only=no_switch)
 
 
 def _dry_run(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
     cli.rows(
-        [asdict(projection) for projection in projections.status(names)],
+        [asdict(projection) for projection in projections.status(names, configured=projections.configured_names())],
         ["name", "position", "head", "state", "rebuilds"],
     )
     cli.echo("dry run: a replay would rebuild these read models from all events")
@@ -53,12 +62,35 @@ def _verify(cli: Cli, projections: "Projections", names: list[str] | None) -> in
     return FAILED if differences else 0
 
 
-def _replay(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
+def run_replay(
+    cli: Cli,
+    projections: "Projections",
+    names: list[str] | None,
+    *,
+    resume: Literal["if_possible", "never", "required"],
+    build_only: bool = False,
+) -> int:
+    """Build and switch, report each projection's outcome and next step, and return the exit code."""
+    before = {line.name: line.version for line in projections.status()}
     with stopping() as stopper, progress("replaying events") as show:
-        outcomes = projections.replay(names, on_progress=show, stopping=stopper.is_set).run()
+        outcomes = projections.replay(
+            names, on_progress=show, stopping=stopper.is_set, resume=resume, build_only=build_only
+        ).run()
     if outcomes is None:
-        cli.echo("interrupted: nothing was switched, the old read models are in place")
+        cli.echo("interrupted: nothing was switched, the old read models are in place; repeat the command to resume")
         return INTERRUPTED
-    cli.rows([asdict(projection) for projection in outcomes], ["name", "position", "rows", "reason"])
+    cli.rows(
+        [asdict(projection) for projection in outcomes],
+        ["name", "position", "rows", "reason", "version", "resumed_from"],
+    )
+    for outcome in outcomes:
+        name = outcome.name
+        if outcome.reason:
+            for line in outcome.traceback.splitlines():
+                cli.echo(line)
+        elif build_only:
+            cli.echo(f"next: `orderwright projections diff {name}`, then `orderwright projections switch {name}`")
+        elif before.get(name) not in {None, outcome.version}:
+            cli.echo(f"{name} is now version {outcome.version}: restart any projector that runs another version")
     failed = [projection for projection in outcomes if projection.reason]
     return 0 if not failed else (FAILED if len(failed) == len(outcomes) else PARTIAL)

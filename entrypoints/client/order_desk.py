@@ -227,6 +227,24 @@ class OrderDesk:
         command = ReportShortPick(order_id, parcel=parcel, lines=lines, additional=additional)
         return self.execute(command, key=key).applied
 
+    def wait_for_projection(self, name: str, position: int | None = None, *, timeout_s: float = 30.0) -> int:
+        """Wait until a projection's tables include an event.
+
+        Args:
+            name: A built-in or custom projection.
+            position: The event's position. Defaults to the newest event, which covers all earlier writes.
+            timeout_s: How long to wait.
+
+        Returns:
+            The position that was awaited.
+
+        Raises:
+            CommandRefused: The timeout expired and the projection is stopped.
+            StoreUnavailable: The timeout expired for another reason, or the database did not respond.
+        """
+        projections = self._runtime.maintenance.projections()
+        return projections.wait([name], position, timeout_s=timeout_s, configured=projections.configured_names())
+
     def close(self) -> None:
         """Close the client's connections."""
         self._runtime.close()

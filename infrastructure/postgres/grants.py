@@ -21,6 +21,7 @@ from psycopg import sql
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.migration_lock import connect
+from orderwright.infrastructure.postgres.queries import load
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")
 
@@ -72,6 +73,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     **dict.fromkeys(_LOGIN_TABLES, (_ALL, "")),
     _KEYS_TABLE: (_WRITE, ""),
     "orderwright_migrations": (_READ, _READ),
+    "projection_versions": (_READ, _READ),
     "checkpoints": (_READ, _ALL),
     **dict.fromkeys(_READ_MODELS, (_READ, _ALL)),
 }
@@ -94,7 +96,7 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
     with translate_errors(), connect(dsn) as connection:
         _validate_roles(connection, names)
         with connection.transaction():
-            for statement in _statements(_schema(connection), names):
+            for statement in _statements(_schema(connection), names, _tables(connection)):
                 connection.execute(statement)
         return [text for name in names.values() if (text := _fix_search_path(connection, name))]
 
@@ -110,7 +112,7 @@ def revoke(dsn: str, roles: Sequence[str]) -> None:
             raise Misconfigured("only the owner of the tables can revoke privileges: connect as for `migrate up`")
         if ownership[0] in roles:
             raise Misconfigured(f"{ownership[0]!r} owns the tables and needs its privileges: remove it from the list")
-        objects = sql.SQL(", ").join(map(sql.Identifier, [*TABLES, *SEQUENCES]))
+        objects = sql.SQL(", ").join(map(sql.Identifier, [*_tables(connection), *SEQUENCES]))
         for role in roles:
             try:
                 connection.execute(sql.SQL("REVOKE ALL ON {} FROM {} CASCADE").format(objects, sql.Identifier(role)))
@@ -124,8 +126,21 @@ def script(dsn: str, names: Mapping[str, str]) -> str:
     """Return the grants as an SQL script for an administrator to review and run."""
     with translate_errors(), connect(dsn) as connection:
         schema = _schema(connection)
-        statements = [*_statements(schema, names), *(_search_path(schema, name) for name in names.values())]
+        statements = [
+            *_statements(schema, names, _tables(connection)),
+            *(_search_path(schema, name) for name in names.values()),
+        ]
         return "".join(f"{statement.as_string(connection)};\n" for statement in statements)
+
+
+def _tables(connection: Connection) -> Mapping[str, tuple[str, str]]:
+    """Return `TABLES` and the tables of custom projections."""
+    if connection.execute("SELECT to_regclass('projection_versions')").fetchone() == (None,):
+        return TABLES
+    return {
+        **{name: (_READ, _ALL) for (name,) in connection.execute(load("projection_versions")["live_tables"])},
+        **TABLES,
+    }
 
 
 def _schema(connection: Connection) -> str:
@@ -143,7 +158,7 @@ def _validate_roles(connection: Connection, names: Mapping[str, str]) -> None:
             raise Misconfigured(f"{name!r} is a superuser and bypasses grants: create a separate {kind} role")
 
 
-def _statements(schema: str, names: Mapping[str, str]) -> Iterator[sql.Composed]:
+def _statements(schema: str, names: Mapping[str, str], tables: Mapping[str, tuple[str, str]]) -> Iterator[sql.Composed]:
     """Yield the REVOKE and GRANT statements. All are idempotent."""
     yield sql.SQL("REVOKE CREATE ON SCHEMA {} FROM PUBLIC").format(sql.Identifier(schema))
     for kind, name in names.items():
@@ -155,11 +170,13 @@ def _statements(schema: str, names: Mapping[str, str]) -> Iterator[sql.Composed]
             yield from _queue_grants(role)
         else:
             yield sql.SQL("GRANT USAGE ON SCHEMA {} TO {}").format(sql.Identifier(schema), role)
-            yield from _table_grants(schema, kind, role, has_keys_role="keys" in names)
+            yield from _table_grants(schema, kind, role, tables, has_keys_role="keys" in names)
 
 
-def _table_grants(schema: str, kind: str, role: sql.Identifier, *, has_keys_role: bool) -> Iterator[sql.Composed]:
-    for object_type, objects in (("TABLE", TABLES), ("SEQUENCE", SEQUENCES)):
+def _table_grants(
+    schema: str, kind: str, role: sql.Identifier, tables: Mapping[str, tuple[str, str]], *, has_keys_role: bool
+) -> Iterator[sql.Composed]:
+    for object_type, objects in (("TABLE", tables), ("SEQUENCE", SEQUENCES)):
         for name, by_role in objects.items():
             if privileges := _privileges_for(kind, name, by_role, has_keys_role=has_keys_role):
                 target = sql.Identifier(schema, name)

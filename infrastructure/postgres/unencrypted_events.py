@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, Self
 
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres.database import transaction, translate_errors
+from orderwright.infrastructure.postgres.projections import versions
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated
 from orderwright.infrastructure.postgres.queries import load
 
@@ -85,6 +86,8 @@ class UnencryptedEvents:
             self._connection.execute(_SQL["begin"])
             self._connection.execute(_SQL["replace"], arguments)
             self._connection.execute(_SQL["rename"], {"orders": list(customers), "owners": list(customers.values())})
+            for slot in versions.SCHEMAS:  # these copies still have the plain customer IDs
+                versions.discard(self._connection, _MODEL, slot)
             self._connection.execute(_SQL["record"], record)
 
     def _rows(self, statement: bytes, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:

@@ -13,6 +13,9 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+    from orderwright.application.projections.batch import Batch
+    from orderwright.application.projections.projection import Projection, handles
+    from orderwright.application.projections.table import Table
     from orderwright.application.submission import FieldError, Refusal
     from orderwright.domain.errors import (
         BrokerUnavailable,
@@ -31,6 +34,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Accepted",
     "AlreadyKnown",
+    "Batch",
     "BrokerUnavailable",
     "CommandRefused",
     "FieldError",
@@ -41,11 +45,14 @@ __all__ = [
     "OrderwrightError",
     "Outcome",
     "OutcomeUnknown",
+    "Projection",
     "Refusal",
     "Refused",
     "StoreUnavailable",
     "Subscription",
+    "Table",
     "Transient",
+    "handles",
 ]
 
 _EXPORTS_BY_MODULE = {
@@ -53,6 +60,9 @@ _EXPORTS_BY_MODULE = {
         *("BrokerUnavailable", "CommandRefused", "IntakeClosed", "Misconfigured", "OrderwrightError", "OutcomeUnknown"),
         *("StoreUnavailable", "Transient"),
     ),
+    "application.projections.batch": ("Batch",),
+    "application.projections.projection": ("Projection", "handles"),
+    "application.projections.table": ("Table",),
     "application.submission": ("FieldError", "Refusal"),
     "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
     "entrypoints.client.order_desk": ("OrderDesk",),

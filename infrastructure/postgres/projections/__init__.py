@@ -6,7 +6,7 @@ changes and advances the checkpoint in the same transaction.
 
 from orderwright.application.projections.read_models import Difference, ProjectionStatus
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, Stopped
-from orderwright.infrastructure.postgres.projections.models import READ_MODELS, ReadModel, read_models
+from orderwright.infrastructure.postgres.projections.models import READ_MODELS, read_models
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning, partition
 from orderwright.infrastructure.postgres.projections.projector import PostgresProjector
 from orderwright.infrastructure.postgres.projections.rebuild import PostgresRebuild
@@ -21,7 +21,6 @@ __all__ = [
     "PostgresProjector",
     "PostgresRebuild",
     "ProjectionStatus",
-    "ReadModel",
     "Stopped",
     "partition",
     "read_models",

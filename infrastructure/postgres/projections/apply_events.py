@@ -7,16 +7,19 @@ connection, timeout, deadlock) are raised so that the transaction is retried.
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from traceback import format_tb
 
 import psycopg
 
 from orderwright.application.projections.envelope import EventEnvelope, Undecodable
+from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import OrderwrightError
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections.models import ReadModel
+from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 
 _TRANSIENT_ERRORS = (psycopg.OperationalError, psycopg.InterfaceError, MemoryError)
 _MAX_REASON_LENGTH = 500
+_MAX_FRAMES = 30
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,9 +29,10 @@ class Stop:
     position: int
     stream: str
     reason: str
+    traceback: str
 
 
-def apply(connection: Connection, model: ReadModel, events: Sequence[EventEnvelope]) -> Stop | None:
+def apply(connection: Connection, model: Projection, events: Sequence[EventEnvelope]) -> Stop | None:
     """Apply the events in the model's categories, inside the caller's transaction."""
     relevant = [envelope for envelope in events if envelope.category in model.categories]
     if Undecodable not in {envelope.kind for envelope in relevant}:
@@ -37,15 +41,15 @@ def apply(connection: Connection, model: ReadModel, events: Sequence[EventEnvelo
     return _apply(connection, model, relevant[:index]) or _stop(relevant[index], relevant[index].event)
 
 
-def _apply(connection: Connection, model: ReadModel, events: Sequence[EventEnvelope]) -> Stop | None:
+def _apply(connection: Connection, model: Projection, events: Sequence[EventEnvelope]) -> Stop | None:
     if not events:
         return None
     try:
         with connection.transaction():
-            model.apply(connection, events)
-    except _TRANSIENT_ERRORS:
-        raise
-    except Exception as error:  # noqa: BLE001 - report any failure without stopping the other projections
+            model.apply(PostgresRowStore(connection), events)
+    except (Exception, SystemExit) as error:
+        if isinstance(error, _TRANSIENT_ERRORS) and not isinstance(error, psycopg.errors.ProgramLimitExceeded):
+            raise
         if len(events) == 1:
             return _stop(events[0], error)
         middle = len(events) // 2
@@ -53,10 +57,14 @@ def _apply(connection: Connection, model: ReadModel, events: Sequence[EventEnvel
     return None
 
 
-def _stop(envelope: EventEnvelope, error: Exception) -> Stop:
+def _stop(envelope: EventEnvelope, error: BaseException) -> Stop:
     """Describe a failure. Database error details are omitted because they contain whole rows."""
     message = str(error) if isinstance(error, OrderwrightError) else f"{type(error).__name__}: {error}"
     if isinstance(error, psycopg.Error):
         message = f"{type(error).__name__}: {error.diag.message_primary or 'refused'}"
-    reason = f"{envelope.stream} version {envelope.version} (position {envelope.position}): {message}"
-    return Stop(position=envelope.position, stream=envelope.stream, reason=reason[:_MAX_REASON_LENGTH])
+    message = message[:_MAX_REASON_LENGTH].replace("\0", "").encode(errors="replace").decode()  # storable as text
+    kind = "" if envelope.kind is Undecodable else f"{envelope.kind.__name__} in "
+    reason = f"{kind}{envelope.stream} version {envelope.version} (position {envelope.position}): {message}"
+    frames = "".join(format_tb(error.__traceback__, limit=-_MAX_FRAMES))
+    traceback = frames and f"Traceback (most recent call last):\n{frames}{message}"
+    return Stop(position=envelope.position, stream=envelope.stream, reason=reason, traceback=traceback)

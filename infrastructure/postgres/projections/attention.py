@@ -6,10 +6,11 @@ from typing import Any
 
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.attention import dated_items, is_routine
+from orderwright.application.projections.batch import SqlRowStore
 from orderwright.application.projections.envelope import ORDER_CATEGORIES, EventEnvelope, StreamNameCache
+from orderwright.application.projections.projection import Projection
+from orderwright.application.projections.table import Table
 from orderwright.domain.process import StepSucceeded
-from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
 
@@ -18,35 +19,34 @@ _ORDERS_PER_READ = 500
 _NO_META = Meta(command_id="")
 
 
-class Attention:
+class Attention(Projection):
     """Replaces the items of each watched order that a batch changes."""
 
     name = "attention"
+    built_in = True
     categories = ORDER_CATEGORIES
     decoded_types = frozenset[type[Any]]({StepSucceeded})
-    has_shared_rows = False
-    watched = Table("attention_orders_v1", {"order_id": "text"})
+    watched = Table("attention_orders_v1", {"order_id": "text"}, key=["order_id"])
     items = Table(
         "attention_items_v1",
         dict.fromkeys(["order_id", "key", "kind", "tag", "problem", "action", "command"], "text")
-        | {"amount": "int8", "currency": "text", "since": "timestamptz", "placed_position": "int8"},
-        keys=2,
+        | {"amount": "bigint", "currency": "text", "since": "timestamptz", "placed_position": "bigint"},
+        key=["order_id", "key"],
     )
-    tables = (watched, items)
 
-    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
+    def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         changed = list({event.subject for event in events})
-        watched = {order_id for (order_id,) in connection.execute(_SQL["watched"], {"orders": changed})}
+        watched = {order_id for (order_id,) in store.execute(_SQL["watched"], {"orders": changed})}
         if new := {event.subject for event in events if not is_routine(event)} - watched:
-            self.watched.insert(connection, [(order_id,) for order_id in new])
+            store.insert(self.watched, [(order_id,) for order_id in new])
         order_ids = sorted(watched | new)
         for start in range(0, len(order_ids), _ORDERS_PER_READ):
-            self._refresh(connection, order_ids[start : start + _ORDERS_PER_READ], up_to=events[-1].position)
+            self._refresh(store, order_ids[start : start + _ORDERS_PER_READ], up_to=events[-1].position)
 
-    def _refresh(self, connection: Connection, order_ids: list[str], *, up_to: int) -> None:
+    def _refresh(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> None:
         arguments = {"orders": order_ids, "up_to": up_to}
         histories, streams = defaultdict[str, list[RecordedEvent]](list), StreamNameCache()
-        for position, stream, version, name, schema, data, at in connection.execute(_SQL["histories"], arguments):
+        for position, stream, version, name, schema, data, at in store.execute(_SQL["histories"], arguments):
             event = codec.decode(name, schema, data)
             histories[streams[stream][1]].append(
                 RecordedEvent(
@@ -59,6 +59,6 @@ class Attention:
                 texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
                 amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
                 rows.append((order_id, *texts, *amount, since, history[0].position))
-        connection.execute(_SQL["clear"], arguments, prepare=False)
+        store.execute(_SQL["clear"], arguments, prepare=False)
         if rows:
-            self.items.insert(connection, rows)
+            store.insert(self.items, rows)

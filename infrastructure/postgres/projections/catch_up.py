@@ -11,13 +11,13 @@ from itertools import groupby
 from operator import attrgetter
 
 from orderwright.application.ports.partitions import partition_key, partition_of
+from orderwright.application.projections.projection import Projection
 from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections import checkpoints
+from orderwright.infrastructure.postgres.projections import checkpoints, versions
 from orderwright.infrastructure.postgres.projections.apply_events import Stop, apply
 from orderwright.infrastructure.postgres.projections.checkpoints import Checkpoint
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter
-from orderwright.infrastructure.postgres.projections.models import ReadModel
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +55,7 @@ class CatchUp:
     def __init__(
         self,
         connection: Connection,
-        model: ReadModel,
+        model: Projection,
         pages: EventPageReader,
         failed_at: MutableMapping[str, int],
         result: AdvanceResult,
@@ -75,6 +75,10 @@ class CatchUp:
             for checkpoint in locked
             if checkpoint.stopped_at is None or self._failed_at.get(checkpoint.name) != checkpoint.stopped_at
         ]
+        if runnable and (reason := versions.mismatch(self._model, runnable[0].live_version)):
+            for checkpoint in (checkpoint for checkpoint in runnable if checkpoint.position < mark):
+                self._record_stop(checkpoint.name, checkpoint.position + 1, reason)
+            return reached
         limit = min([mark, *(checkpoint.barrier for checkpoint in runnable if checkpoint.barrier is not None)])
         groups = [list(members) for _, members in groupby(sorted(runnable, key=_sort_key), attrgetter("position"))]
         merged: list[Checkpoint] = []
@@ -118,10 +122,13 @@ class CatchUp:
         if others := [checkpoint.name for checkpoint in group if checkpoint.name != halted]:
             checkpoints.move(self._connection, others, stop.position - 1)
             self._result.more = True
-        checkpoints.stop(self._connection, halted, stop.position, stop.reason)
-        self._failed_at[halted] = stop.position
-        self._result.stopped.append(Stopped(name=halted, position=stop.position, reason=stop.reason))
+        self._record_stop(halted, stop.position, stop.reason, stop.traceback)
         return {checkpoint.name: stop.position - 1 for checkpoint in group}
+
+    def _record_stop(self, name: str, position: int, reason: str, traceback: str = "") -> None:
+        checkpoints.stop(self._connection, name, position, reason, traceback)
+        self._failed_at[name] = position
+        self._result.stopped.append(Stopped(name=name, position=position, reason=reason))
 
 
 def _sort_key(checkpoint: Checkpoint) -> tuple[int, int]:

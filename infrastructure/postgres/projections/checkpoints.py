@@ -23,6 +23,7 @@ class Checkpoint:
     partitions: int
     partition: int
     barrier: int | None
+    live_version: int | None
 
 
 def model_of(name: str) -> str:
@@ -34,6 +35,11 @@ def names(connection: Connection, models: Iterable[str]) -> list[str]:
     """Return the models' checkpoint names, including those of models that have not started."""
     rows = connection.execute(_SQL["names"], {"models": list(models)})
     return [name or model for model, name in rows]
+
+
+def positions(connection: Connection, model: str) -> list[int]:
+    """Return the position of each partition, in partition order, without locking."""
+    return [position for (position,) in connection.execute(_SQL["positions"], {"name": model})] or [0]
 
 
 def try_lock(connection: Connection, model: str, checkpoint_names: Sequence[str]) -> list[str]:
@@ -66,9 +72,11 @@ def move(connection: Connection, checkpoint_names: Iterable[str], position: int)
     connection.execute(_SQL["move"], {"names": list(checkpoint_names), "position": position})
 
 
-def stop(connection: Connection, name: str, at: int, reason: str) -> None:
+def stop(connection: Connection, name: str, at: int, reason: str, traceback: str) -> None:
     """Mark a checkpoint as stopped just before the failing event."""
-    connection.execute(_SQL["stop"], {"name": name, "position": at - 1, "stopped_at": at, "reason": reason})
+    connection.execute(
+        _SQL["stop"], {"name": name, "position": at - 1, "stopped_at": at, "reason": reason, "traceback": traceback}
+    )
 
 
 def want_partitions(connection: Connection, model: str, partitions: int) -> bool:
@@ -84,7 +92,7 @@ def swap_partitions(connection: Connection, model: str) -> bool:
 def _read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:
     rows = connection.execute(_SQL["checkpoints"], {"names": list(checkpoint_names)}).fetchall()
     return [
-        Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier)
-        for name, position, stopped_at, partitions, partition, barrier in rows
+        Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier, version)
+        for name, position, stopped_at, partitions, partition, barrier, version in rows
         if position is not None
     ]

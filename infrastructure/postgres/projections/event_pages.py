@@ -1,25 +1,28 @@
 """Reads pages of events in global order, decoding each page once for all projections at that position.
 
 If no read model needs an event's payload, only its type is read, and that type must still be known. An event that
-cannot be decoded is replaced by `Undecodable`, which stops only the projections that read its category.
+cannot be decoded is replaced by `Undecodable`, which stops only the projections that read its category. A
+custom projection reads only the event types that it handles.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from psycopg import capabilities
 
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache, Undecodable
+from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import Poison
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections.models import ReadModel
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
 
 _SQL = load("projections")
 _CHUNK_SIZE = 1000 if capabilities.has_stream_chunked() else 1  # rows decoded while the server sends more
+_CUSTOM_PAGE_SIZE = 2000  # leaves handlers 5 ms per event before the transaction times out
+_MAX_SCAN = 200_000  # positions per query, in case the handled types are rare
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +45,12 @@ class PartitionFilter:
 class EventPageReader:
     """Reads pages of events and caches the last one."""
 
-    def __init__(self, *, size: int, models: Iterable[ReadModel]) -> None:
+    def __init__(self, *, size: int, models: Iterable[Projection]) -> None:
         read_models = list(models)
         decoded_types = frozenset[type[Any]]().union(*(model.decoded_types for model in read_models))
-        self._size = size
+        is_custom = not any(model.built_in for model in read_models)
+        self._only_types = [kind.__name__ for kind in decoded_types] if is_custom else None
+        self._size = min(size, _CUSTOM_PAGE_SIZE) if is_custom else size
         self._categories = frozenset[str]().union(*(model.categories for model in read_models))
         self._skipped_types = [name for name, kind in EVENT_TYPES.items() if kind not in decoded_types]
         self._cached: tuple[tuple[int, int, PartitionFilter | None], Page] | None = None
@@ -66,10 +71,14 @@ class EventPageReader:
         if only is not None:
             arguments |= {"partitions": only.partitions, "mine": list(only.numbers)}
         query = _SQL["page" if only is None else "page_of_partitions"]
+        end = up_to
+        if self._only_types is not None:
+            query, end = _SQL["page_of_types"], min(up_to, after + _MAX_SCAN)
+            arguments |= {"types": self._only_types, "up_to": end}
         rows = connection.cursor().stream(query, arguments, binary=True, size=_CHUNK_SIZE)
         facts, count, last = self._decode_rows(rows)
         full = count == self._size
-        return Page(facts, last if full else up_to, full)
+        return Page(facts, last if full else end, full or end < up_to)
 
     def _decode_rows(self, rows: Iterable[tuple[Any, ...]]) -> tuple[list[EventEnvelope], int, int]:
         count = position = 0
@@ -95,3 +104,9 @@ class EventPageReader:
                     EventEnvelope(position, stream, version, kind, event, at, category, subject, part, actor)
                 )
         return envelopes, count, position
+
+
+def page_readers(models: Sequence[Projection], *, size: int) -> dict[str, EventPageReader]:
+    """Return a reader for each projection name. The built-in projections share one."""
+    shared = EventPageReader(size=size, models=[model for model in models if model.built_in])
+    return {model.name: shared if model.built_in else EventPageReader(size=size, models=[model]) for model in models}

@@ -8,12 +8,13 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from orderwright.application.projections.batch import SqlRowStore
 from orderwright.application.projections.envelope import EventEnvelope
+from orderwright.application.projections.projection import Projection
+from orderwright.application.projections.table import Table
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import StepFailed
-from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
@@ -22,34 +23,40 @@ COUNTED: Mapping[type[Any], str] = {OrderPlaced: "accepted", OrderClosed: "close
 EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
 
 
-class Overview:
+class Overview(Projection):
     """Maintains three independent tables."""
 
     name = "overview"
+    built_in = True
     categories = frozenset({"order", "payment", "fulfillment", "process", "stock", "letter"})
     decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced}
     has_shared_rows = True  # the counts by minute
-    skus = Table("order_articles_v1", {"sku": "text", "placed_position": "int8"}, keys=2)
-    rates = Table("order_rates_v1", {"minute": "timestamptz", "accepted": "int8", "closed": "int8", "died": "int8"})
-    decisions = Table(
-        "decisions_v1", {"position": "int8", "at": "timestamptz", "who": "text", "stream": "text", "type": "text"}
+    skus = Table("order_articles_v1", {"sku": "text", "placed_position": "bigint"}, key=["sku", "placed_position"])
+    rates = Table(
+        "order_rates_v1",
+        {"minute": "timestamptz", "accepted": "bigint", "closed": "bigint", "died": "bigint"},
+        key=["minute"],
     )
-    tables = (skus, rates, decisions)
+    decisions = Table(
+        "decisions_v1",
+        {"position": "bigint", "at": "timestamptz", "who": "text", "stream": "text", "type": "text"},
+        key=["position"],
+    )
 
-    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
+    def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         """Update the counts last: other partitions update the same rows and block until this commit."""
         if skus := {(line.sku, f.position) for f in events if f.kind is OrderPlaced for line in f.event.lines}:
-            self.skus.insert(connection, sorted(skus))
+            store.insert(self.skus, sorted(skus))
         if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in events if (actor := _actor(f))]:
-            self.decisions.insert(connection, decisions)
-        self._count(connection, [envelope for envelope in events if envelope.kind in COUNTED])
+            store.insert(self.decisions, decisions)
+        self._count(store, [envelope for envelope in events if envelope.kind in COUNTED])
 
     @staticmethod
-    def _count(connection: Connection, events: Sequence[EventEnvelope]) -> None:
+    def _count(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         totals = Counter((envelope.at.replace(second=0, microsecond=0), COUNTED[envelope.kind]) for envelope in events)
         if minutes := sorted({minute for minute, _ in totals}):
             counts = {name: [totals[minute, name] for minute in minutes] for name in COUNTED.values()}
-            connection.execute(_SQL["add_rates"], {"minutes": minutes, **counts})
+            store.execute(_SQL["add_rates"], {"minutes": minutes, **counts})
 
 
 def _actor(envelope: EventEnvelope) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from orderwright.application.ports.partitions import MAX_PARTITIONS
+from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import translate_errors
@@ -25,11 +26,14 @@ class Partitioning:
     done: bool
 
 
-def partition(dsn: str, partitions: int, names: Iterable[str] | None = None) -> list[Partitioning]:
+def partition(dsn: str, partitions: int, names: Iterable[str | Projection] | None = None) -> list[Partitioning]:
     """Request a partition count. Idempotent. Requesting the current count cancels a pending change."""
     if not 1 <= partitions <= MAX_PARTITIONS:
         raise Misconfigured(f"a read model has 1 to {MAX_PARTITIONS} partitions, not {partitions}")
-    model_names = [model.name for model in read_models(names)]
+    models = read_models(names)
+    if custom := [model.name for model in models if not model.built_in]:
+        raise Misconfigured(f"{custom[0]} receives events in global order; only built-in projections have partitions")
+    model_names = [model.name for model in models]
     with translate_errors(), connect(dsn, application="orderwright partitions") as connection:
         results = [
             Partitioning(name=n, partitions=partitions, done=checkpoints.want_partitions(connection, n, partitions))

@@ -1,10 +1,10 @@
 """Keeps the read models up to date, changing rows and checkpoints in one transaction.
 
 Each iteration reads the low-water mark (the position up to which the event log is complete). Then, for each read model,
-it verifies the leases, locks the checkpoints, applies a page of events and advances the checkpoints. All models share
-one transaction, because the commit dominates the cost of a small page; savepoints isolate their failures. Models with
-rows shared between partitions go last, because those rows stay locked until commit. A crash rolls back both rows and
-checkpoints.
+it verifies the leases, locks the checkpoints, applies a page of events and advances the checkpoints. Built-in models
+share one transaction, because the commit dominates the cost of a small page; savepoints isolate their failures. Models
+with rows shared between partitions go last, because those rows stay locked until commit. Each custom projection then
+gets its own transaction. A crash rolls back both rows and checkpoints.
 
 The projector skips a model that a rebuild or another projector has locked. A projection that cannot apply an event
 stops before it and records the reason in its checkpoint. This process retries only after the checkpoint has been moved;
@@ -19,19 +19,20 @@ from contextlib import contextmanager
 from typing import Any
 
 from orderwright.application.ports.leases import Grant, LeaseLost
+from orderwright.application.projections.projection import Projection
 from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.projections import checkpoints
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, CatchUp
-from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
-from orderwright.infrastructure.postgres.projections.models import ReadModel, read_models
+from orderwright.infrastructure.postgres.projections.event_pages import page_readers
+from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 from orderwright.infrastructure.postgres_failover import is_stale_primary
 
-_EVENTS = load("events")
+_SQL, _EVENTS = load("projections"), load("events")
 ROUND_DEADLINE_S = 120.0
 
 Guard = Callable[[Any, Grant], None]
@@ -41,12 +42,18 @@ class PostgresProjector:
     """A single-threaded projector that reconnects after `StoreUnavailable`. `guard` verifies its leases."""
 
     def __init__(
-        self, dsn: str, names: Iterable[str] | None = None, *, page: int = 20_000, guard: Guard = leases.guard
+        self,
+        dsn: str,
+        names: Iterable[str | Projection] | None = None,
+        *,
+        page: int = 20_000,
+        guard: Guard = leases.guard,
     ) -> None:
         self._dsn = dsn
         self._models = read_models(names)
         self._guard = guard
-        self._pages = EventPageReader(size=page, models=self._models)
+        self._pages = page_readers(self._models, size=page)
+        self._switches: object = None
         self._connection: Connection | None = None
         self._mark = LowWaterMark()
         self._names: list[str] | None = None
@@ -64,7 +71,7 @@ class PostgresProjector:
         if result.changed:
             self._names = None
         if not result.more:
-            self._pages.clear_cache()
+            self._clear_pages()
         return result
 
     def names(self) -> Sequence[str]:
@@ -90,6 +97,10 @@ class PostgresProjector:
             self.close()
             raise
 
+    def _clear_pages(self) -> None:
+        for pages in self._pages.values():
+            pages.clear_cache()
+
     def _connected(self) -> Connection:
         if self._connection is not None and is_stale_primary(self._connection):
             self.close()
@@ -99,26 +110,50 @@ class PostgresProjector:
             self._mark = LowWaterMark()
             self._names = None
             self._reached.clear()
-            self._pages.clear_cache()
+            self._clear_pages()
         return self._connection
 
     def _advance_all(self, connection: Connection, held: Mapping[str, Grant] | None, result: AdvanceResult) -> None:
         mark, head = self._observe(connection)
         result.held_back = mark < head
-        behind = [name for name in self._owned_checkpoints(connection, held) if self._reached.get(name, -1) < mark]
-        if not behind:
+        owned = self._owned_checkpoints(connection, held)
+        if any(self._reached.get(name, -1) >= mark for name in owned):
+            self._detect_switch(connection)
+        groups = self._group_by_model([name for name in owned if self._reached.get(name, -1) < mark])
+        if built_in := [group for group in groups if group[0].built_in]:
+            self._advance_together(connection, built_in, held, mark, result)
+        for group in groups:
+            if not group[0].built_in:
+                self._advance_together(connection, [group], held, mark, result)
+        for name in result.at_barrier:
+            result.changed |= checkpoints.swap_partitions(connection, name)
+
+    def _detect_switch(self, connection: Connection) -> None:
+        """Discard the cached positions after a switch, because a rollback can move a custom projection backward."""
+        if all(model.built_in for model in self._models):
             return
+        switches = connection.execute(_SQL["switches"]).fetchone()
+        if switches != self._switches:
+            self._switches = switches
+            self._reached.clear()
+
+    def _advance_together(
+        self,
+        connection: Connection,
+        groups: list[tuple[Projection, list[str]]],
+        held: Mapping[str, Grant] | None,
+        mark: int,
+        result: AdvanceResult,
+    ) -> None:
         reach("projector_began")
         with transaction(connection):
-            for model, names in self._group_by_model(behind):
+            for model, names in groups:
                 if guarded := [
                     name for name in names if held is None or self._holds_lease(connection, held[name], result)
                 ]:
-                    advance = CatchUp(connection, model, self._pages, self._failed_at, result)
+                    advance = CatchUp(connection, model, self._pages[model.name], self._failed_at, result)
                     self._reached |= advance.run(guarded, mark)
             reach("before_projector_commit")
-        for name in result.at_barrier:
-            result.changed |= checkpoints.swap_partitions(connection, name)
 
     def _owned_checkpoints(self, connection: Connection, held: Mapping[str, Grant] | None) -> Sequence[str]:
         if held is not None:
@@ -127,7 +162,7 @@ class PostgresProjector:
             self._names = checkpoints.names(connection, [model.name for model in self._models])
         return self._names
 
-    def _group_by_model(self, names: Sequence[str]) -> list[tuple[ReadModel, list[str]]]:
+    def _group_by_model(self, names: Sequence[str]) -> list[tuple[Projection, list[str]]]:
         """Group checkpoint names by read model. Partitioned models with shared rows come last."""
         groups = [(model, [n for n in names if checkpoints.model_of(n) == model.name]) for model in self._models]
         return sorted(

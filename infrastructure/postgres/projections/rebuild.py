@@ -1,163 +1,162 @@
-"""Rebuilds read models from the first event while the live tables keep serving queries.
+"""Rebuilds projections from the first event while the live tables keep serving queries.
 
-The rebuild fills shadow tables page by page. Near the head, one transaction locks the projection, catches up to its
-checkpoint, replaces the live tables and updates the checkpoint, so readers never see a partial table. Checkpoints never
-move backward: all partitions advance to the highest one.
-
-Shadow tables left by a crashed rebuild are dropped, because different code may have built them. A concurrent rebuild of
-the same projection is rejected. A projection that cannot apply an event keeps its old tables; the others are switched.
+The rebuild fills shadow tables page by page, then switches to them. An interrupted rebuild resumes if the code is
+unchanged, and starts over otherwise. A concurrent rebuild of the same projection is rejected. A projection that cannot
+apply an event keeps its old tables; the others are switched.
 """
 
-import time
 from collections.abc import Iterable
+from contextlib import ExitStack
 from dataclasses import dataclass
-from types import TracebackType
-from typing import Any, Self
+from typing import Any, Literal, Self
 
-import psycopg
-from psycopg import errors as pg
 from psycopg.sql import SQL
 
+from orderwright.application.projections.projection import Projection
 from orderwright.application.support.failpoints import reach
-from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.projections import checkpoints
-from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
-from orderwright.infrastructure.postgres.projections.models import ReadModel, read_models
-from orderwright.infrastructure.postgres.projections.session import connect_dedicated, garbage_collector_paused
+from orderwright.domain.errors import CommandRefused
+from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections.event_pages import page_readers
+from orderwright.infrastructure.postgres.projections.install import install, require_free_names
+from orderwright.infrastructure.postgres.projections.models import read_models
+from orderwright.infrastructure.postgres.projections.session import garbage_collector_paused, replay_session
 from orderwright.infrastructure.postgres.projections.shadow_tables import (
     BUILD_SCHEMA,
     ShadowTables,
     prepend_search_path,
 )
+from orderwright.infrastructure.postgres.projections.switch import switch
+from orderwright.infrastructure.postgres.projections.table_ddl import translate_ddl_errors
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 
-_SQL = load("projections")
 _EVENTS = load("events")
+
+Resume = Literal["if_possible", "never", "required"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rebuilt:
-    """The result of rebuilding one projection. `reason` is empty on success."""
+    """The result of rebuilding one projection. `reason` and `traceback` are empty on success."""
 
     name: str
+    version: int
     position: int
     rows: int
-    reason: str = ""
+    resumed_from: int
+    reason: str
+    traceback: str
 
 
 class PostgresRebuild:
-    """A single-threaded context manager: call `fill` until done, then `switch`. Exiting early changes nothing."""
+    """A single-threaded context manager: call `fill` until done, then `switch`. Exiting early keeps the progress.
+
+    With `build_only`, `switch` only reports, and the build stops at the live checkpoint so that the two can be compared.
+    """
 
     def __init__(
-        self, dsn: str, names: Iterable[str] | None = None, *, page: int = 20_000, switch_timeout_s: float = 60.0
+        self,
+        dsn: str,
+        names: Iterable[str | Projection] | None = None,
+        *,
+        page: int = 20_000,
+        switch_timeout_s: float = 60.0,
+        resume: Resume = "if_possible",
+        build_only: bool = False,
     ) -> None:
         self._dsn = dsn
         self._models = read_models(names)
         self._switch_timeout_s = switch_timeout_s
-        self._pages = EventPageReader(size=page, models=self._models)
+        self._resume: Resume = resume
+        self._build_only = build_only
+        self._pages = page_readers(self._models, size=page)
         self._mark = LowWaterMark()
-        self._connection: Connection | None = None
-        self._builds: list[ShadowTables] = []
 
     def __enter__(self) -> Self:
-        self._connection = connection = connect_dedicated(self._dsn, application="orderwright replay")
-        try:
-            with translate_errors():
-                self._builds = [self._reserve(connection, model) for model in self._models]
-                prepend_search_path(connection, BUILD_SCHEMA)
-        except BaseException:
-            connection.close()
-            raise
+        for model in self._models:
+            if not model.built_in:
+                install(self._dsn, model)
+        with translate_ddl_errors(), ExitStack() as stack:
+            self._connection = stack.enter_context(replay_session(self._dsn))
+            prepend_search_path(self._connection, BUILD_SCHEMA)
+            self._builds = [open_build(self._connection, model, self._resume) for model in self._models]
+            self._resumed_from = {build: build.position for build in self._builds}
+            self._stack = stack.pop_all()
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        connection = self._connected()
-        try:
-            for build in self._builds:
-                build.drop()
-            connection.execute(_SQL["release_rebuilds"])  # closing alone would release the locks slightly later
-        except psycopg.Error:
-            pass  # the next rebuild drops them
-        finally:
-            connection.close()
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
 
     def fill(self) -> tuple[int, int]:
-        """Apply one page to each model. Return (position, target), which are equal when filling is complete."""
-        connection = self._connected()
-        with translate_errors(), garbage_collector_paused():
-            total = self._observe(connection)
-            for build in self._builds:
-                build.fill(self._pages, up_to=total)
-                reach("filling")
-        return min((build.position for build in self._builds if not build.stop), default=total), total
+        """Apply one page to the builds that are furthest behind. Return (position, target), equal when complete."""
+        with translate_ddl_errors(), garbage_collector_paused():
+            total = self._observe()
+            targets = {build: self._target(build, total) for build in self._builds}
+            behind = _unfinished(targets)
+            lowest = min((build.position for build in behind), default=0)
+            for build in behind:
+                if build.position == lowest:  # after a crash, this realigns the builds that share pages
+                    build.fill(self._pages[build.model.name], up_to=targets[build])
+                    reach("filling")
+        return min((build.position for build in _unfinished(targets)), default=total), total
 
     def switch(self) -> list[Rebuilt]:
         """Replace the live tables with the rebuilt ones, in one transaction per projection."""
         reach("before_switch")
-        with translate_errors(), garbage_collector_paused():
+        with translate_ddl_errors(), garbage_collector_paused():
             return [self._finish(build) for build in self._builds]
 
-    def _connected(self) -> Connection:
-        if self._connection is None:
-            raise RuntimeError("PostgresRebuild must be used in a `with` block")
-        return self._connection
+    def _target(self, build: ShadowTables, total: int) -> int:
+        live = min(checkpoints.positions(self._connection, build.model.name)) if self._build_only else 0
+        return min(live or total, total)
 
-    @staticmethod
-    def _reserve(connection: Connection, model: ReadModel) -> ShadowTables:
-        if connection.execute(_SQL["reserve_rebuild"], {"name": model.name}).fetchone() != (True,):
-            raise CommandRefused(f"the projection {model.name} is being rebuilt by another process")
-        build = ShadowTables(connection, model, schema=BUILD_SCHEMA)
-        build.create()
-        return build
-
-    def _observe(self, connection: Connection) -> int:
-        head: Any = connection.execute(_EVENTS["head"]).fetchone()
-        holders = {row[0] for row in connection.execute(_EVENTS["appenders"])}
+    def _observe(self) -> int:
+        head: Any = self._connection.execute(_EVENTS["head"]).fetchone()
+        holders = {row[0] for row in self._connection.execute(_EVENTS["appenders"])}
         return self._mark.observe(head[0], holders)
 
     def _finish(self, build: ShadowTables) -> Rebuilt:
-        name = build.model.name
-        if build.stop is None:
-            self._switch_with_retries(build)
-        if build.stop is not None:
-            return Rebuilt(name=name, position=build.position, rows=0, reason=build.stop.reason)
-        rows: Any = (
-            self._connected()
-            .execute(SQL("SELECT count(*) FROM {}").format(build.live(build.model.tables[0].name)))
-            .fetchone()
+        connection, model = self._connection, build.model
+        if build.stop is None and not self._build_only:
+            pages = self._pages[model.name]
+            switch(connection, build, versions.of_code(model), pages, timeout_s=self._switch_timeout_s)
+        table = (build.copy if self._build_only else build.live)(model.tables[0].name)
+        count = SQL("SELECT count(*) FROM {}").format(table)
+        return Rebuilt(
+            name=model.name,
+            version=model.version,
+            position=build.position,
+            rows=0 if build.stop else connection.execute(count).fetchall()[0][0],
+            resumed_from=self._resumed_from[build],
+            reason=build.stop.reason if build.stop else "",
+            traceback=build.stop.traceback if build.stop else "",
         )
-        return Rebuilt(name=name, position=build.position, rows=rows[0])
 
-    def _switch_with_retries(self, build: ShadowTables) -> None:
-        """Retry the switch with a short lock timeout, so that queries do not queue behind a blocked DROP TABLE."""
-        deadline = time.monotonic() + self._switch_timeout_s
-        position = build.position
-        while True:
-            try:
-                return self._switch(build)
-            except pg.LockNotAvailable as error:
-                build.position = position  # the catch-up was rolled back
-                if time.monotonic() > deadline:
-                    raise StoreUnavailable(
-                        f"timed out locking {build.model.name}; nothing was switched, retry when it is less busy"
-                    ) from error
 
-    def _switch(self, build: ShadowTables) -> None:
-        connection, name = self._connected(), build.model.name
-        with connection.transaction():
-            connection.execute("SET LOCAL lock_timeout = '500ms'")
-            connection.execute(_SQL["wait_for"], {"name": name})
-            locked = checkpoints.lock_all(connection, name)
-            position = max(checkpoint.position for checkpoint in locked)
-            while build.fill(self._pages, up_to=position):
-                pass
-            if build.stop is not None:
-                return
-            build.promote()
-            checkpoints.move(connection, [checkpoint.name for checkpoint in locked], build.position)
-            connection.execute(_SQL["rebuilt"], {"name": name})
-            reach("before_switch_commit")
+def open_build(connection: Connection, model: Projection, resume: Resume) -> ShadowTables:
+    """Reserve the projection's build for this session, and resume or create it."""
+    name, code = model.name, versions.of_code(model)
+    versions.reserve(connection, name)
+    build = ShadowTables(connection, model, schema=BUILD_SCHEMA)
+    stored = versions.read(connection, name, "build")
+    if resume != "never" and stored and stored.same_code(code) and build.exist():
+        (build.position,) = stored.positions
+        return build
+    if resume == "required":
+        problem = f"was built by different code (version {stored.version})" if stored else "has no new build"
+        raise CommandRefused(f"{name} {problem}: run `orderwright replay {name} --no-switch`")
+    if not model.built_in:
+        require_free_names(connection, model)
+        live = versions.live(connection, model)
+        if live.version == code.version and live.tables != code.tables:
+            raise CommandRefused(f"the tables of {name} have changed: increase its version to {live.version + 1}")
+    with connection.transaction():
+        versions.discard(connection, name, "build")
+        build.create()
+        versions.save(connection, name, "build", code)
+    return build
+
+
+def _unfinished(targets: dict[ShadowTables, int]) -> list[ShadowTables]:
+    return [build for build, target in targets.items() if not build.stop and build.position < target]

@@ -2,9 +2,10 @@
 
 import gc
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 
 import orjson
+import psycopg
 from psycopg.types.json import set_json_dumps, set_json_loads
 
 from orderwright.domain.errors import Misconfigured
@@ -36,6 +37,17 @@ def connect_dedicated(dsn: str, *, application: str) -> Connection:
             "set direct_url to a URL that bypasses the pooler"
         )
     return connection
+
+
+@contextmanager
+def replay_session(dsn: str) -> Iterator[Connection]:
+    """Open a dedicated session, and release its locks on exit. Closing alone would release them slightly later."""
+    with closing(connect_dedicated(dsn, application="orderwright replay")) as connection:
+        try:
+            yield connection
+        finally:
+            with suppress(psycopg.Error):
+                connection.execute("SELECT pg_advisory_unlock_all()")
 
 
 @contextmanager

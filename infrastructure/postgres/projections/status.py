@@ -1,21 +1,55 @@
-"""Reports each projection's position, lag, partition count and state."""
+"""Reports each projection's position, lag, partition count and state, and waits for a position."""
 
+import time
 from collections.abc import Iterable
 
 from orderwright.application.projections.read_models import ProjectionStatus
-from orderwright.infrastructure.postgres.database import translate_errors
-from orderwright.infrastructure.postgres.projections.models import read_models
+from orderwright.domain.errors import CommandRefused, StoreUnavailable
+from orderwright.infrastructure.postgres.database import Connection, translate_errors
+from orderwright.infrastructure.postgres.projections.models import READ_MODELS, RETIRED_NAMES, require_known
 from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("projections")
+_POLL_INTERVAL_S = 0.05
 
 
-def status(dsn: str, names: Iterable[str] | None = None) -> list[ProjectionStatus]:
-    """Return the status of each projection, including those that have not started."""
-    model_names = [model.name for model in read_models(names)]
+def status(dsn: str, names: Iterable[str] | None = None, *, configured: Iterable[str] = ()) -> list[ProjectionStatus]:
+    """Return the status of each projection. `configured` names custom ones that the database may not know yet."""
     with translate_errors(), connect(dsn, application="orderwright status") as connection:
-        rows = connection.execute(_SQL["status"], {"names": model_names}).fetchall()
+        return _status(connection, _select(connection, names, configured))
+
+
+def wait_for_position(
+    dsn: str, names: Iterable[str] | None, position: int | None, *, timeout_s: float, configured: Iterable[str] = ()
+) -> int:
+    """Wait until the projections reach a position, by default that of the newest event, and return it."""
+    deadline = time.monotonic() + timeout_s
+    with translate_errors(), connect(dsn, application="orderwright status") as connection:
+        selected = _select(connection, names, configured)
+        lines = _status(connection, selected)
+        target = max((line.head for line in lines), default=0) if position is None else position
+        while behind := [line for line in lines if line.position < target]:
+            if time.monotonic() >= deadline:  # even a stopped projection may be about to resume
+                line = behind[0]
+                message = f"{line.name} is at position {line.position}, not {target}, after {timeout_s:g} s"
+                if line.state == "stopped":
+                    raise CommandRefused(f"{message}; it has stopped: {line.reason}")
+                raise StoreUnavailable(f"{message}; check that a projector is running")
+            time.sleep(_POLL_INTERVAL_S)
+            lines = _status(connection, selected)
+    return target
+
+
+def _select(connection: Connection, names: Iterable[str] | None, configured: Iterable[str]) -> list[str]:
+    known = dict.fromkeys([*READ_MODELS, *(name for (name,) in connection.execute(_SQL["models"])), *configured])
+    selected = [name for name in dict.fromkeys(known if names is None else names) if name not in RETIRED_NAMES]
+    require_known(selected, known)
+    return selected
+
+
+def _status(connection: Connection, names: list[str]) -> list[ProjectionStatus]:
+    rows = connection.execute(_SQL["status"], {"names": names}).fetchall()
     return [
         ProjectionStatus(
             name=row[0],
@@ -30,6 +64,13 @@ def status(dsn: str, names: Iterable[str] | None = None) -> list[ProjectionStatu
             wanted=row[8],
             barrier=row[9],
             positions=row[10],
+            stopped_at=row[11],
+            traceback=row[12] or "",
+            version=row[13] or (1 if row[0] in READ_MODELS else None),
+            build_version=row[14],
+            build_position=row[15],
+            previous_version=row[16],
+            built_in=row[0] in READ_MODELS,
         )
         for row in rows
     ]

@@ -11,15 +11,16 @@ from collections.abc import Callable, Iterable
 
 from psycopg.sql import SQL
 
+from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.read_models import Difference
+from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter
+from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated, garbage_collector_paused
 from orderwright.infrastructure.postgres.projections.shadow_tables import TEMP_SCHEMA, ShadowTables, prepend_search_path
-from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("projections")
 _COMPARE = """
     (SELECT 'stored', to_jsonb(a.*) FROM (TABLE {live} EXCEPT ALL TABLE {fold}) AS a LIMIT {limit})
     UNION ALL
@@ -28,7 +29,7 @@ _COMPARE = """
 
 def verify(
     dsn: str,
-    names: Iterable[str] | None = None,
+    names: Iterable[str | Projection] | None = None,
     *,
     on_progress: Callable[[int, int], object] = lambda _done, _total: None,
     limit: int = 100,
@@ -39,6 +40,8 @@ def verify(
     with connect_dedicated(dsn, application="orderwright verify") as connection, translate_errors():
         prepend_search_path(connection, TEMP_SCHEMA)
         for model in read_models(names):
+            if reason := versions.mismatch(model, versions.live(connection, model).version):
+                raise Misconfigured(reason)
             shadow = ShadowTables(connection, model, schema=TEMP_SCHEMA)
             shadow.create()
             connection.read_only = True
@@ -58,26 +61,13 @@ def _verify(
     on_progress: Callable[[int, int], object],
     limit: int,
 ) -> list[Difference]:
-    target = min(_positions(connection, shadow).values())
+    target = min(checkpoints.positions(connection, shadow.model.name))
     while shadow.fill(pages, up_to=target):
         on_progress(shadow.position, target)
     with connection.transaction():
         connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-        positions = _positions(connection, shadow)
-        target = min(positions.values())
-        while shadow.fill(pages, up_to=target):
-            on_progress(shadow.position, target)
-        for only, position in positions.items():
-            shadow.fill_partitions(pages, after=target, up_to=position, only=only)
+        shadow.fill_to(pages, checkpoints.positions(connection, shadow.model.name))
         return _compare(connection, shadow, limit)
-
-
-def _positions(connection: Connection, shadow: ShadowTables) -> dict[PartitionFilter, int]:
-    rows = connection.execute(_SQL["positions"], {"name": shadow.model.name}).fetchall()
-    positions = {
-        PartitionFilter(partitions=partitions, numbers=(number,)): position for position, partitions, number in rows
-    }
-    return positions or {PartitionFilter(partitions=1, numbers=(0,)): 0}
 
 
 def _compare(connection: Connection, shadow: ShadowTables, limit: int) -> list[Difference]:

@@ -15,14 +15,12 @@ SELECT pg_advisory_xact_lock(7303, hashtext(%(name)s))
 -- name: reserve_rebuild
 SELECT pg_try_advisory_lock(7304, hashtext(%(name)s))
 
--- name: release_rebuilds
-SELECT pg_advisory_unlock_all()
-
 -- name: begin
 INSERT INTO checkpoints (name) VALUES (%(name)s) ON CONFLICT DO NOTHING
 
 -- name: checkpoints
-SELECT c.name, c.position, c.stopped_at, c.partitions, c.partition, c.barrier
+SELECT c.name, c.position, c.stopped_at, c.partitions, c.partition, c.barrier,
+    (SELECT v.version FROM projection_versions v WHERE v.name = c.model AND v.slot = 'live')
 FROM checkpoints c
 WHERE c.name = ANY (%(names)s)
 ORDER BY c.name
@@ -34,10 +32,14 @@ FROM unnest(%(models)s::text[]) WITH ORDINALITY AS m(name, place)
 LEFT JOIN checkpoints c ON c.model = m.name AND c.position IS NOT NULL
 ORDER BY m.place, c.partition
 
+-- name: models
+SELECT DISTINCT c.model FROM checkpoints c ORDER BY 1
+
 -- name: positions
-SELECT c.position, c.partitions, coalesce(c.partition, 0)
-FROM checkpoints c
-WHERE c.model = %(name)s AND c.position IS NOT NULL
+SELECT c.position FROM checkpoints c WHERE c.model = %(name)s AND c.position IS NOT NULL ORDER BY c.partition
+
+-- name: delete
+DELETE FROM checkpoints WHERE model = %(name)s
 
 -- name: want_partitions
 SELECT want_partitions(%(name)s, %(partitions)s)
@@ -47,17 +49,31 @@ SELECT swap_partitions(%(name)s)
 
 -- name: move
 UPDATE checkpoints
-SET position = %(position)s, state = 'running', stopped_at = NULL, reason = '', moved_at = clock_timestamp()
+SET position = %(position)s, state = 'running', stopped_at = NULL, reason = '', traceback = '',
+    moved_at = clock_timestamp()
 WHERE name = ANY (%(names)s)
 
 -- name: stop
 UPDATE checkpoints
 SET position = %(position)s, state = 'stopped', stopped_at = %(stopped_at)s, reason = %(reason)s,
-    moved_at = clock_timestamp()
+    traceback = %(traceback)s, moved_at = clock_timestamp()
 WHERE name = %(name)s
 
+-- A pending repartitioning continues from the new position.
 -- name: rebuilt
-UPDATE checkpoints SET rebuilds = rebuilds + 1 WHERE name = %(name)s
+UPDATE checkpoints
+SET rebuilds = rebuilds + (name = model)::int, barrier = CASE WHEN barrier IS NOT NULL THEN %(position)s::bigint END
+WHERE model = %(name)s
+
+-- name: switches
+SELECT sum(c.rebuilds) FROM checkpoints c
+
+-- name: page_of_types
+SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.recorded_at, NULL
+FROM events e
+WHERE e.position > %(after)s AND e.position <= %(up_to)s AND e.type = ANY (%(types)s::text[])
+ORDER BY e.position
+LIMIT %(limit)s
 
 -- name: page
 SELECT e.position, e.stream, e.version, e.type, e.schema,
@@ -96,16 +112,21 @@ SELECT n.name, p.position, h.head,
         WHEN c.wanted IS NOT NULL THEN 'repartitioning'
         ELSE 'running'
     END,
-    p.reason, coalesce(c.rebuilds, 0), coalesce(c.partitions, 1), c.wanted, c.barrier, p.positions
+    p.reason, coalesce(c.rebuilds, 0), coalesce(c.partitions, 1), c.wanted, c.barrier, p.positions,
+    p.stopped_at, p.traceback, live.version, build.version, build.positions[1], previous.version
 FROM unnest(%(names)s::text[]) WITH ORDINALITY AS n(name, place)
 LEFT JOIN checkpoints c ON c.name = n.name
+LEFT JOIN projection_versions live ON live.name = n.name AND live.slot = 'live'
+LEFT JOIN projection_versions build ON build.name = n.name AND build.slot = 'build'
+LEFT JOIN projection_versions previous ON previous.name = n.name AND previous.slot = 'previous'
 CROSS JOIN (SELECT coalesce(max(e.position), 0) AS head FROM events e) AS h
 CROSS JOIN LATERAL (
     SELECT coalesce(min(r.position), 0) AS position, coalesce(bool_or(r.state = 'stopped'), false) AS stopped,
         coalesce(string_agg(CASE WHEN r.partition IS NULL THEN ''
             ELSE 'partition ' || r.partition || ': ' END || r.reason, '; '
             ORDER BY r.partition) FILTER (WHERE r.reason <> ''), '') AS reason,
-        coalesce(array_agg(r.position ORDER BY r.partition), '{0}') AS positions
+        coalesce(array_agg(r.position ORDER BY r.partition), '{0}') AS positions, min(r.stopped_at) AS stopped_at,
+        (array_agg(r.traceback ORDER BY r.stopped_at) FILTER (WHERE r.state = 'stopped'))[1] AS traceback
     FROM checkpoints r
     WHERE r.model = n.name AND r.position IS NOT NULL) AS p
 ORDER BY n.place
@@ -117,16 +138,3 @@ SELECT set_config('search_path', quote_ident(%(schema)s::text) || ', ' || curren
 SELECT n.name
 FROM unnest(%(names)s::text[]) AS n(name)
 WHERE to_regclass(n.name) IS NULL OR to_regclass(n.name) IS DISTINCT FROM to_regclass(%(schema)s::text || '.' || n.name)
-
--- name: schema_and_options
-SELECT c.relnamespace::regnamespace::text, coalesce(array_to_string(c.reloptions, ', '), '')
-FROM pg_class c
-WHERE c.oid = %(table)s::regclass
-
--- name: privileges
-SELECT string_agg(right_to.privilege_type, ', '), coalesce(quote_ident(r.rolname), 'PUBLIC')
-FROM pg_class c
-CROSS JOIN LATERAL aclexplode(c.relacl) AS right_to
-LEFT JOIN pg_roles r ON r.oid = right_to.grantee
-WHERE c.oid = format('%%I.%%I', %(schema)s::text, %(table)s::text)::regclass AND right_to.grantee <> c.relowner
-GROUP BY r.rolname

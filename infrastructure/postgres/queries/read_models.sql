@@ -34,11 +34,6 @@ SELECT q.warehouse, q.sku, q.order_id, q.quantity
 FROM unnest(%(warehouses)b::text[], %(skus)b::text[], %(orders)b::text[]) AS k(warehouse, sku, order_id)
 JOIN stock_backorders_v1 q USING (warehouse, sku, order_id)
 
--- name: leave_queues
-DELETE FROM stock_backorders_v1 q
-USING unnest(%(warehouses)b::text[], %(skus)b::text[], %(orders)b::text[]) AS k(warehouse, sku, order_id)
-WHERE q.warehouse = k.warehouse AND q.sku = k.sku AND q.order_id = k.order_id
-
 -- Parcels that await picking or shipment, oldest first.
 -- name: picking
 SELECT s.order_id, (p ->> 'number')::int, s.placed_position

@@ -38,7 +38,8 @@ def table_definitions(dsn: str) -> list[tuple[object, ...]]:
                   (SELECT array_agg(pg_get_constraintdef(k.oid) ORDER BY pg_get_constraintdef(k.oid))::text
                    FROM pg_constraint k WHERE k.conrelid = c.oid)
            FROM pg_class c LEFT JOIN pg_index i ON i.indexrelid = c.oid
-           WHERE c.relname ~ '_v1' AND c.relkind IN ('r', 'i') ORDER BY 1, 2""",
+           WHERE c.relname ~ '_v1' AND c.relkind IN ('r', 'i') AND c.relnamespace = 'public'::regnamespace
+           ORDER BY 1, 2""",
     )
 
 
@@ -137,7 +138,8 @@ def test_a_rebuild_killed_half_way_leaves_the_old_tables_and_can_be_started_agai
     process.join(60)
     assert process.exitcode == -signal.SIGKILL
     assert tables(database) == before
-    assert rebuild(database) == []
+    outcomes = Replay(PostgresRebuild(database)).run()
+    assert {(outcome.resumed_from, outcome.reason) for outcome in outcomes} == {(40, "")}
     assert tables(database) == before
 
 

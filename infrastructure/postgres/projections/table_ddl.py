@@ -1,0 +1,145 @@
+"""Creates and replaces projection tables, preserving readers' views and privileges. Callers open the transaction.
+
+A table without dependent objects is replaced by moving tables between schemas, which is instant. Views, policies and
+triggers would follow the old table, and only their owners can redefine them. A table that has any therefore stays in
+place and receives the new rows.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from psycopg import errors as pg
+from psycopg.sql import SQL, Composable, Identifier
+
+from orderwright.application.projections.table import Table
+from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.infrastructure.postgres.database import Connection, translate_errors
+from orderwright.infrastructure.postgres.projections.row_store import column_list
+from orderwright.infrastructure.postgres.queries import load
+
+_SQL = load("projection_versions")
+
+
+@contextmanager
+def translate_ddl_errors() -> Iterator[None]:
+    """Like `translate_errors`, but also explain why a table cannot be changed."""
+    with translate_errors():
+        try:
+            yield
+        except pg.DependentObjectsStillExist as error:
+            dependents = "; ".join((error.diag.message_detail or "").splitlines())
+            raise CommandRefused(
+                f"{error.diag.message_primary}: {dependents}. Change or drop those objects, then retry"
+            ) from None
+        except pg.InsufficientPrivilege as error:
+            raise Misconfigured(f"{error.diag.message_primary}: use the database role that runs `migrate up`") from None
+
+
+class TableDdl:
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self.live_schema: str = connection.execute(_SQL["live_schema"]).fetchall()[0][0]
+
+    def live(self, name: str) -> Identifier:
+        return Identifier(self.live_schema, name)
+
+    def exists(self, table: Identifier) -> bool:
+        return bool(self._catalog("options", table))
+
+    def create(self, table: Table, schema: str) -> None:
+        """Create a table from its declaration."""
+        target = Identifier(schema, table.name)
+        columns = SQL(", ").join(Identifier(name) + SQL(f" {kind}") for name, kind in table.columns.items())
+        self._run("CREATE TABLE {} ({}, PRIMARY KEY ({}))", target, columns, column_list(table.key))
+        for index in table.indexes:
+            self._run("CREATE INDEX ON {} ({})", target, column_list(index))
+
+    def create_like_live(self, name: str, schema: str) -> None:
+        """Create an empty copy of a live table."""
+        found = self._catalog("options", self.live(name))
+        if not found:
+            raise Misconfigured(f"The table {name} is missing: run `orderwright migrate up`.")
+        self._run("CREATE TABLE {} (LIKE {} INCLUDING ALL)", Identifier(schema, name), self.live(name))
+        if options := found[0][0]:
+            self._run("ALTER TABLE {} SET ({})", Identifier(schema, name), SQL(options))
+
+    def drop(self, name: str, schema: str) -> None:
+        self._run("DROP TABLE IF EXISTS {}", Identifier(schema, name))
+
+    def grant_defaults(self, table: Identifier) -> None:
+        """Give the roles that can read events the same access to a new table as they have to the checkpoints."""
+        privileges = self._catalog("privileges", self.live("checkpoints"))
+        self._set_privileges(table, [row for row in privileges if row[-1]])
+
+    def promote(self, name: str, source: str, *, keep_in: str | None) -> None:
+        """Make the table in the schema `source` live. Keep the old rows in the schema `keep_in`, if given."""
+        live, new = self.live(name), Identifier(source, name)
+        if not self.exists(live):
+            self.grant_defaults(new)
+        elif self._has_dependents(name):
+            self._back_up(name, keep_in)
+            self._run("DELETE FROM {}", live)  # unlike TRUNCATE, this does not block readers
+            self._match_definition(live, new)
+            self._copy_rows(new, live)
+            self.drop(name, source)
+            return
+        else:
+            self._set_privileges(new, self._catalog("privileges", live))
+            self.retire(name, keep_in=keep_in)
+        self._run("ALTER TABLE {} SET SCHEMA {}", new, Identifier(self.live_schema))
+
+    def retire(self, name: str, *, keep_in: str | None) -> None:
+        """Remove a live table, if it exists. Fails if a view uses it."""
+        if not self.exists(self.live(name)):
+            return
+        self._run("LOCK TABLE {}", self.live(name))
+        if keep_in and not self._has_dependents(name):
+            self._run("ALTER TABLE {} SET SCHEMA {}", self.live(name), Identifier(keep_in))
+        else:
+            self._back_up(name, keep_in)
+            self.drop(name, self.live_schema)
+
+    def _has_dependents(self, name: str) -> bool:
+        if keys := self._catalog("foreign_keys", self.live(name)):  # deleting rows could cascade to the user's data
+            raise CommandRefused(f"the foreign key {keys[0][0]} prevents replacing {name}: drop it, then retry")
+        return bool(self._catalog("has_dependents", self.live(name))[0][0])
+
+    def _back_up(self, name: str, schema: str | None) -> None:
+        if schema:
+            self.create_like_live(name, schema)
+            self._copy_rows(self.live(name), Identifier(schema, name))
+
+    def _copy_rows(self, source: Identifier, target: Identifier) -> None:
+        columns = column_list(name for name, _ in self._catalog("columns", source))
+        self._run("INSERT INTO {0} ({1}) SELECT {1} FROM {2}", target, columns, source)
+
+    def _match_definition(self, live: Identifier, new: Identifier) -> None:
+        """Give the emptied live table the columns, key and indexes of the new one."""
+        old_columns, new_columns = self._catalog("columns", live), self._catalog("columns", new)
+        for name, _ in (column for column in old_columns if column not in new_columns):
+            self._run("ALTER TABLE {} DROP COLUMN {}", live, Identifier(name))
+        for name, kind in (column for column in new_columns if column not in old_columns):
+            self._run("ALTER TABLE {} ADD COLUMN {} {}", live, Identifier(name), SQL(kind))
+        old_key, ((_, new_key),) = dict(self._catalog("primary_key", live)), self._catalog("primary_key", new)
+        if new_key not in old_key.values():
+            for name in old_key:
+                self._run("ALTER TABLE {} DROP CONSTRAINT {}", live, Identifier(name))
+            for name, _ in new_columns:
+                self._run("ALTER TABLE {} ALTER COLUMN {} DROP NOT NULL", live, Identifier(name))
+            self._run("ALTER TABLE {} ADD {}", live, SQL(new_key))
+        for (index,) in set(self._catalog("indexes", new)) - set(self._catalog("indexes", live)):
+            self._run("CREATE INDEX ON {} {}", live, SQL(index))
+
+    def _set_privileges(self, table: Identifier, privileges: list[Any]) -> None:
+        for role in {row[1] for row in self._catalog("privileges", table)}:
+            self._run("REVOKE ALL ON {} FROM {} CASCADE", table, SQL(role))
+        for privilege, role, grantable, _ in privileges:
+            option = SQL("WITH GRANT OPTION" if grantable else "")
+            self._run("GRANT {} ON {} TO {} {}", SQL(privilege), table, SQL(role), option)
+
+    def _catalog(self, query: str, table: Identifier) -> list[Any]:
+        return self._connection.execute(_SQL[query], {"table": table.as_string()}).fetchall()
+
+    def _run(self, statement: str, *parts: Composable) -> None:
+        self._connection.execute(SQL(statement).format(*parts))

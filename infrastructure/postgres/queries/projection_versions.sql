@@ -1,0 +1,72 @@
+-- The recorded versions of projections, and catalog queries for creating and replacing their tables.
+
+-- name: read
+SELECT v.version, v.tables, v.fingerprint, v.positions
+FROM projection_versions v
+WHERE v.name = %(name)s AND v.slot = %(slot)s
+
+-- name: save
+INSERT INTO projection_versions (name, slot, version, tables, fingerprint, positions)
+VALUES (%(name)s, %(slot)s, %(version)s, %(tables)s, %(fingerprint)s, %(positions)s)
+ON CONFLICT (name, slot) DO UPDATE
+SET version = excluded.version, tables = excluded.tables, fingerprint = excluded.fingerprint,
+    positions = excluded.positions
+
+-- name: move
+UPDATE projection_versions SET positions = ARRAY[%(position)s::bigint] WHERE name = %(name)s AND slot = %(slot)s
+
+-- name: delete
+DELETE FROM projection_versions WHERE name = %(name)s AND slot = %(slot)s
+
+-- name: live_tables
+SELECT t.name FROM projection_versions v CROSS JOIN jsonb_object_keys(v.tables) AS t(name)
+WHERE v.slot = 'live' AND to_regclass(quote_ident(t.name)) IS NOT NULL
+
+-- Names that belong to another projection, or to a relation that this projection did not create.
+-- name: taken_names
+SELECT t.name FROM unnest(%(tables)s::text[]) AS t(name)
+WHERE EXISTS (SELECT FROM projection_versions v WHERE v.name <> %(name)s AND v.tables ? t.name)
+   OR (to_regclass(format('%%I.%%I', %(schema)s::text, t.name)) IS NOT NULL AND NOT EXISTS (
+        SELECT FROM projection_versions v WHERE v.name = %(name)s AND v.slot = 'live' AND v.tables ? t.name))
+
+-- name: live_schema
+SELECT n.nspname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = 'checkpoints'::regclass
+
+-- name: options
+SELECT coalesce(array_to_string(c.reloptions, ', '), '') FROM pg_class c WHERE c.oid = to_regclass(%(table)s)
+
+-- name: privileges
+SELECT a.privilege_type, coalesce(quote_ident(r.rolname), 'PUBLIC'), a.is_grantable,
+    has_table_privilege(coalesce(r.rolname, 'public'), 'events', 'SELECT')
+FROM pg_class c
+CROSS JOIN LATERAL aclexplode(c.relacl) AS a
+LEFT JOIN pg_roles r ON r.oid = a.grantee
+WHERE c.oid = %(table)s::regclass AND a.grantee <> c.relowner
+
+-- Whether anything is attached to the table that a replacement table would lack.
+-- name: has_dependents
+SELECT c.relrowsecurity
+    OR EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attacl IS NOT NULL)
+    OR EXISTS (
+        SELECT FROM pg_depend d
+        WHERE (d.refclassid, d.refobjid) IN (('pg_class'::regclass, c.oid), ('pg_type'::regclass, c.reltype))
+          AND d.classid = ANY ('{pg_rewrite,pg_proc,pg_policy,pg_trigger,pg_publication_rel}'::regclass[]))
+FROM pg_class c
+WHERE c.oid = %(table)s::regclass
+
+-- name: foreign_keys
+SELECT format('%%I on %%s', k.conname, k.conrelid::regclass) FROM pg_constraint k WHERE k.confrelid = %(table)s::regclass
+
+-- name: columns
+SELECT a.attname, format_type(a.atttypid, a.atttypmod)
+FROM pg_attribute a
+WHERE a.attrelid = %(table)s::regclass AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
+ORDER BY a.attnum
+
+-- name: primary_key
+SELECT k.conname, pg_get_constraintdef(k.oid) FROM pg_constraint k
+WHERE k.conrelid = %(table)s::regclass AND k.contype = 'p'
+
+-- name: indexes
+SELECT substring(pg_get_indexdef(i.indexrelid) FROM ' USING .*') FROM pg_index i
+WHERE i.indrelid = %(table)s::regclass AND NOT i.indisunique
