@@ -34,8 +34,7 @@ def status(cli: Cli, names: Names = None) -> None:
         if line.build_version:
             cli.echo(f"{line.name}: a build of version {line.build_version} is at position {line.build_position}")
         if line.state == "stopped":
-            for text in (f"{line.name} stopped: {line.reason}", *line.traceback.splitlines()):
-                cli.echo(text)
+            cli.echo(f"{line.name} stopped: {line.reason}\n{line.traceback}".rstrip())
 
 
 @command(app, "wait")

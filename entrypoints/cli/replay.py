@@ -86,8 +86,7 @@ def run_replay(
     for outcome in outcomes:
         name = outcome.name
         if outcome.reason:
-            for line in outcome.traceback.splitlines():
-                cli.echo(line)
+            cli.echo(outcome.traceback or outcome.reason)
         elif build_only:
             cli.echo(f"next: `orderwright projections diff {name}`, then `orderwright projections switch {name}`")
         elif before.get(name) not in {None, outcome.version}:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.projections.read_models import ProjectionStatus
-from orderwright.infrastructure.postgres.projections import status, verify
+from orderwright.infrastructure.postgres.projections import READ_MODELS, status, verify
 from tests.application.projections.histories import generate_history, store_events
 from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
@@ -30,3 +30,14 @@ def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: st
 def test_every_projection_state_is_documented() -> None:
     documented = set(re.findall(r"^\| (\w+) \|", PAGE.text, re.MULTILINE)) - {"state"}
     assert documented == set(ProjectionStatus.__annotations__["state"].__args__)
+
+
+def test_every_built_in_table_and_column_is_documented() -> None:
+    text = Page("docs/reference/tables.md").text
+    for table in (table for model in READ_MODELS.values() for table in model.tables):
+        (section,) = re.findall(rf"(?m)^## {table.name}\n[^#]+|^\| `{table.name}`.*", text)
+        assert set(table.columns) <= set(re.findall(r"`(\w+)`", section))
+
+
+def test_the_tutorial_shows_the_example() -> None:
+    assert Page("docs/how-to/custom-projections.md").blocks("python")[0] == Page("examples/daily_revenue.py").text

@@ -5,7 +5,8 @@ import subprocess
 import sys
 import sysconfig
 import venv
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -32,11 +33,7 @@ class Environment:
         result = subprocess.run(
             [str(self._root / "bin" / program), *arguments],
             cwd=at or self.folder,
-            env={
-                **_without_settings(os.environ),
-                "PYTHONPATH": os.pathsep.join([".", _test_site_packages()]),
-                "COLUMNS": "200",
-            },
+            env=_variables(".", _test_site_packages()),
             capture_output=True,
             text=True,
             timeout=within_s,
@@ -44,6 +41,16 @@ class Environment:
         )
         assert result.returncode == 0, result.stdout[-3000:] + result.stderr[-5000:]
         return result.stdout
+
+    @contextmanager
+    def running(self, program: str, *arguments: str, at: Path) -> Iterator[None]:
+        """Run a program in the background for the duration of the block."""
+        command = [str(self._root / "bin" / program), *arguments]
+        with subprocess.Popen(command, cwd=at, env=_variables(_test_site_packages())) as process:
+            try:
+                yield
+            finally:
+                process.terminate()
 
     def _pip(self, command: str, *arguments: str) -> None:
         pip = [sys.executable, "-m", "pip", "--python", self._python, "--disable-pip-version-check", command]
@@ -57,6 +64,10 @@ def write(folder: Path, files: Mapping[str, str]) -> Path:
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text, encoding="utf-8")
     return folder
+
+
+def _variables(*import_path: str) -> dict[str, str]:
+    return {**_without_settings(os.environ), "PYTHONPATH": os.pathsep.join(import_path), "COLUMNS": "200"}
 
 
 def _test_site_packages() -> str:

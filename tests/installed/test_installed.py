@@ -24,19 +24,6 @@ for former in (StoreUnavailable, Refusal, Accepted, AlreadyKnown, Refused, Order
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("installed")]
 
 
-@pytest.fixture(scope="module")
-def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    (built,) = WheelBuilder(str(ROOT)).build(directory=str(tmp_path_factory.mktemp("wheel")))
-    return Path(built)
-
-
-@pytest.fixture(scope="module")
-def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Environment:
-    environment = Environment(tmp_path_factory.mktemp("installed"))
-    environment.install(wheel)
-    return environment
-
-
 def names(wheel: Path) -> set[str]:
     with zipfile.ZipFile(wheel) as archive:
         return {name for name in archive.namelist() if ".dist-info/" not in name}

@@ -11,11 +11,14 @@ from psycopg import errors as pg
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
+from examples.daily_revenue import DailyRevenue
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.postgres import grants, migrate
 from orderwright.infrastructure.postgres.diagnosis import Diagnosis
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
+from orderwright.infrastructure.postgres.projections.install import install
+from orderwright.infrastructure.postgres.projections.switch import rollback
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.workers.projector.replay import Replay
 from tests.application.projections.histories import generate_history, store_events
@@ -160,6 +163,29 @@ def test_rebuilt_read_model_keeps_its_privileges(logins: Logins, database: str) 
     Replay(PostgresRebuild(database, ["order_summary"])).run()
     assert [_allowed(logins[kind], statement) for kind in grants.ROLES for statement in statements] == before
     assert {*before} == {True, False}
+
+
+def test_a_custom_projection_works_with_least_privilege(logins: Logins, database: str) -> None:
+    def access() -> list[set[str]]:
+        statements = ("DELETE FROM daily_revenue", "TABLE daily_revenue")
+        return [{kind for kind in grants.ROLES if _allowed(logins[kind], statement)} for statement in statements]
+
+    model, expected = DailyRevenue(), [{"projector"}, {"writer", "projector", "reader"}]
+    roles = {kind: str(conninfo_to_dict(logins[kind])["user"]) for kind in grants.ROLES}
+    store_events(database, generate_history(35, 200).appended)
+    with pytest.raises(Misconfigured, match="role that runs `migrate up`"):
+        install(logins["projector"], model)
+    catch_up(logins["projector"], models=[model])  # stops, because there are no tables
+    install(database, model)
+    catch_up(logins["projector"], models=[model])
+    assert execute(logins["reader"], "TABLE daily_revenue")
+    assert verify(logins["reader"], [model]) == []
+    grants.grant(database, roles)
+    Replay(PostgresRebuild(database, [model])).run()
+    assert access() == expected
+    grants.revoke(database, [roles["reader"]])
+    rollback(database, model)
+    assert access() == [{"projector"}, {"writer", "projector"}]
 
 
 def test_every_table_and_sequence_has_declared_privileges(database: str) -> None:

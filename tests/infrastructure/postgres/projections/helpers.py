@@ -13,9 +13,9 @@ NAMES = list(READ_MODELS)
 ORDER_MODEL_NAMES = [name for name, model in READ_MODELS.items() if "order" in model.categories]
 
 
-def catch_up(dsn: str, *, page: int = 4000) -> None:
+def catch_up(dsn: str, *, page: int = 4000, models: list[Any] | None = None) -> None:
     """Run a projector until it has applied all events."""
-    projector = PostgresProjector(dsn, page=page)
+    projector = PostgresProjector(dsn, models, page=page)
     try:
         while projector.advance().more:
             pass

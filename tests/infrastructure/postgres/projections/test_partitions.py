@@ -25,6 +25,7 @@ from orderwright.infrastructure.postgres.projections import (
     verify,
 )
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries
+from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 from tests.application.projections.histories import generate_history, store_events
 from tests.infrastructure.postgres.projections.helpers import (
     NAMES,
@@ -151,7 +152,7 @@ class RecordingModel(OrderSummaries):
     def __init__(self) -> None:
         self.positions: dict[str, list[int]] = defaultdict(list)
 
-    def apply(self, connection: psycopg.Connection[Any], events: Sequence[EventEnvelope]) -> None:
+    def apply(self, store: PostgresRowStore, events: Sequence[EventEnvelope]) -> None:
         for event in events:
             self.positions[event.stream].append(event.position)
 

@@ -8,7 +8,6 @@ from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
 from datetime import timedelta
-from typing import Any
 
 import psycopg
 import pytest
@@ -20,6 +19,7 @@ from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, Stopped, status, verify
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries, StockLevels
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
+from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 from tests.application.projections.histories import generate_history, store_events
 from tests.infrastructure.postgres.projections.helpers import (
     NAMES,
@@ -108,8 +108,8 @@ def test_a_projector_that_lost_its_lease_moves_no_checkpoint(database: str) -> N
 class KilledAfterApplying(OrderSummaries):
     """Kills the process after writing rows and before updating the checkpoint."""
 
-    def apply(self, connection: psycopg.Connection[Any], events: Sequence[EventEnvelope]) -> None:
-        super().apply(connection, events)
+    def apply(self, store: PostgresRowStore, events: Sequence[EventEnvelope]) -> None:
+        super().apply(store, events)
         os.kill(os.getpid(), signal.SIGKILL)
 
 
@@ -201,10 +201,10 @@ class Poisoned(StockLevels):
     def __init__(self, position: int) -> None:
         self._position = position
 
-    def apply(self, connection: psycopg.Connection[Any], events: Sequence[EventEnvelope]) -> None:
-        super().apply(connection, events)
+    def apply(self, store: PostgresRowStore, events: Sequence[EventEnvelope]) -> None:
+        super().apply(store, events)
         if any(event.position == self._position for event in events):
-            connection.execute("SELECT 1 / 0")
+            store.execute(b"SELECT 1 / 0")
 
 
 def test_a_failing_apply_stops_right_before_the_event_at_fault(database: str) -> None:

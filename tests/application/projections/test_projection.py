@@ -1,0 +1,96 @@
+"""The public projection interface, the example projection and `orderwright.testing`."""
+
+from datetime import UTC, date, datetime
+
+import pytest
+
+from examples.daily_revenue import DailyRevenue
+from orderwright import Misconfigured, Projection, Table, events, handles
+from orderwright.domain.event_types import EVENT_TYPES
+from orderwright.testing import make_event, project
+
+
+def payment(kind, amount, *, day=1, currency="EUR"):
+    at = datetime(2026, 3, day, tzinfo=UTC)
+    return make_event(kind, amount=events.Money(amount=amount, currency=currency), at=at)
+
+
+def test_revenue_includes_external_payments_and_undoes_failed_refunds():
+    history = [
+        payment(events.Authorized, 9000),
+        payment(events.Captured, 1000),
+        payment(events.CapturedExternally, 200),
+        payment(events.Captured, 7, currency="JPY"),
+        payment(events.Refunded, 30),
+        payment(events.RefundedExternally, 4),
+        payment(events.RefundBounced, 30, day=2),
+        payment(events.ExternalRefundFailed, 4, day=2),
+    ]
+    assert [tuple(row.values()) for row in project(DailyRevenue, history)["daily_revenue"]] == [
+        (date(2026, 3, 1), "EUR", 1200, 34, 1166),
+        (date(2026, 3, 1), "JPY", 7, 0, 7),
+        (date(2026, 3, 2), "EUR", 0, -34, 34),
+    ]
+
+
+def rows_after(handler):
+    class Sample(Projection):
+        name = "sample"
+        table = Table("sample", {"id": "text", "n": "integer", "day": "date"}, key=["id"])
+
+        @handles(events.Captured)
+        def on(self, envelope, batch):
+            handler(batch, self.table)
+
+    return project(Sample, [make_event(events.Captured)] * 2)["sample"]
+
+
+def test_changes_apply_in_order_and_are_visible_to_get():
+    def handler(batch, table):
+        batch.increment(table, id="a", n=2)
+        batch.update(table, id="missing", n=1)
+        batch.upsert(table, id="b", day=date.max)
+        batch.delete(table, id="b")
+        assert batch.get(table, id="b") is None
+        batch.upsert(table, id="b", n=10 * batch.get(table, id="a")["n"])
+
+    assert rows_after(handler) == [{"id": "a", "n": 4, "day": None}, {"id": "b", "n": 40, "day": None}]
+
+
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ({"n": 1}, "key column 'id' needs a value"),
+        ({"id": "a", "m": 1}, "no column 'm'"),
+        ({"id": "a", "n": 1.5}, "is integer and cannot store 1.5"),
+        ({"id": "a", "n": 2**30}, "cannot store 2147483648"),
+    ],
+)
+def test_a_value_that_does_not_fit_is_rejected(values, message):
+    with pytest.raises(TypeError, match=message):
+        rows_after(lambda batch, table: batch.increment(table, **values))
+
+
+def test_state_outside_the_tables_is_detected():
+    numbers = iter(range(10))
+    with pytest.raises(AssertionError, match="differs after a restart"):
+        rows_after(lambda batch, table: batch.upsert(table, id="a", n=next(numbers)))
+
+
+@pytest.mark.parametrize(
+    ("declare", "message"),
+    [
+        (lambda: Table("My Table", {"id": "text"}, key=["id"]), "invalid table name"),
+        (lambda: Table("t", {"id": "varchar"}, key=["id"]), "unknown type 'varchar'"),
+        (lambda: Table("t", {"id": "text"}, key=["sku"]), "list of the table's columns"),
+        (lambda: handles(events.Money), "takes event classes"),
+        (lambda: project(type("Empty", (Projection,), {"name": "empty"}), []), "at least one Table"),
+    ],
+)
+def test_an_invalid_declaration_is_rejected(declare, message):
+    with pytest.raises(Misconfigured, match=message):
+        declare()
+
+
+def test_every_event_can_be_built_from_placeholders():
+    assert [type(make_event(kind)) for kind in EVENT_TYPES.values()] == list(EVENT_TYPES.values())
