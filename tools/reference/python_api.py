@@ -8,7 +8,7 @@ from enum import Enum
 from msgspec import Struct
 
 import orderwright
-from orderwright import commands
+from orderwright import commands, testing
 from orderwright.events import Envelope
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
@@ -17,7 +17,7 @@ LINE_LENGTH = 100
 
 def blocks() -> list[str]:
     result = []
-    for module in (orderwright, commands):
+    for module in (orderwright, commands, testing):
         names = module.__all__
         result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
         for name in names:
@@ -27,6 +27,8 @@ def blocks() -> list[str]:
 
 
 def _describe(cls: object) -> list[str]:
+    if inspect.isfunction(cls):
+        return [_signature(cls), prose(cls.__doc__)]
     if not isinstance(cls, type):
         return [f"Type alias for `{type_name(cls)}`."]
     result = [prose(cls.__doc__)]
@@ -37,8 +39,8 @@ def _describe(cls: object) -> list[str]:
     if is_dataclass(cls) or issubclass(cls, Struct):
         rows = [(f"`{name}`", doc) for name in inspect.signature(cls).parameters if (doc := field_doc(cls, name))]
         result += [_signature(cls), table(("Field", "Description"), rows)]
-    if issubclass(cls, commands.Command):
-        return result  # only the command handler calls a command's methods
+    if issubclass(cls, commands.Command | orderwright.Projection):
+        return result  # only Orderwright calls their methods
     return result + _members(cls)
 
 
