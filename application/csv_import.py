@@ -60,7 +60,6 @@ class StockTable:
     column: str
     extra_columns: Sequence[str] = ()
     signed: bool = False
-    max_rows: int | None = None
     warnings: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
@@ -87,8 +86,6 @@ class StockTable:
             units = parse_units(quantity, self.column, location, signed=self.signed)
             if count and units == total and (_TOTAL.fullmatch(sku) or _TOTAL.fullmatch(warehouse)):
                 raise CommandRefused("this looks like a totals row; remove it", field=location)
-            if count == self.max_rows:
-                raise CommandRefused(f"the file has more than {count:,} rows; split it", field=location)
             count, total = count + 1, total + units
             extra = {name: cells[name] for name in self.extra_columns}
             yield StockRow(location, warehouse, _parse_id(sku, "sku", location), units, extra)

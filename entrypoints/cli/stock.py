@@ -61,7 +61,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Record that goods have arrived. Repeating it with the same delivery ID books only what is missing.
 
-    A file (up to 10,000 rows) is booked as a whole, so that each waiting order is planned once.
+    A file is booked as a whole, so that each waiting order is planned once. Over 10,000 SKUs are booked in parts.
     """
     from orderwright.application.commands.stock import ReceiveStock
 
@@ -87,19 +87,23 @@ def receive(  # noqa: PLR0913 - one parameter per option
 def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
     from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS, ReceiveDelivery
 
-    rows = _merge_rows(_read(cli, StockTable(file, "quantity", max_rows=MAX_DELIVERY_ITEMS)))
+    rows = _merge_rows(_read(cli, StockTable(file, "quantity")))
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
-    request = ReceiveDelivery(delivery, items)
+    starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
+    parts = [ReceiveDelivery(delivery, items[start : start + MAX_DELIVERY_ITEMS]) for start in starts]
+    if len(parts) > 1:
+        cli.echo(f"warning: booking in {len(parts)} parts, so a waiting order may ship in one parcel per part")
+    earlier = len(items)
     with cli.runtime() as runtime:
         _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
-        result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), dry_run=dry_run)
-    if dry_run:
-        for change in result.effect.stock:
-            cli.echo(f"add {change.quantity} x {change.sku} at {change.warehouse}")
-    report(cli, f"delivery {delivery}", result, dry_run=dry_run, duplicate="was already recorded")
+        for part in parts:
+            result = runtime.handler(dry_run=dry_run).execute(part, actor=current_actor(), dry_run=dry_run)
+            earlier -= len(result.effect.stock)
+            for change in result.effect.stock if dry_run else ():
+                cli.echo(f"add {change.quantity} x {change.sku} at {change.warehouse}")
+            report(cli, f"delivery {delivery}", result, dry_run=dry_run, duplicate="was already recorded")
     if empty := [row for row in rows if not row.units]:
         cli.echo(f"skipped {len(empty)} row(s) with quantity 0, starting with {empty[0].location}")
-    earlier = len(items) - len(result.effect.stock)
     summary = f"{len(items)} of {len(rows)} SKUs received" + (f" ({earlier} booked earlier)" if earlier else "")
     cli.echo(f"dry run: {summary}" if dry_run else summary)
     return PARTIAL if empty else OK

@@ -13,7 +13,6 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS
-from orderwright.application.csv_import import StockTable
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.commands import KeyConflict, ReceiveDelivery, StockChange
 from orderwright.domain.errors import CommandRefused
@@ -108,14 +107,6 @@ def test_a_preview_equals_the_result_and_writes_nothing(shop):
     assert (shop.store.head(), shop.store.runs()) == before
     assert preview == receive(shop, delivery)
     assert str(preview.effect).endswith("add 2 unit(s) of 2 more SKU(s), replan 1 order")
-
-
-def test_reading_a_delivery_file_stops_at_the_row_limit(tmp_path):
-    path = tmp_path / "in.csv"
-    path.write_text("warehouse,sku,quantity\n" + "north,cup,1\n" * 5)
-    assert len(list(StockTable(path, "quantity", max_rows=5))) == 5
-    with pytest.raises(CommandRefused, match="line 4: the file has more than 2 rows"):
-        list(StockTable(path, "quantity", max_rows=2))
 
 
 def test_rows_of_one_sku_are_summed():
