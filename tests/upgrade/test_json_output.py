@@ -48,5 +48,7 @@ def test_json_output_keeps_every_released_key(empty_database, simulator, tmp_pat
     assert [command for command, keys in released.items() if not keys] == []
 
     assert new.call("migrate", "up").code == 0
+    with new.running("projector"):
+        await_that(lambda: query(new, "leases list"), within_s=60)
     missing = {command: keys - key_paths(query(new, command)) for command, keys in released.items()}
     assert {command: keys for command, keys in missing.items() if keys} == {}
