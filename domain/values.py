@@ -50,6 +50,7 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
 
     `amount` includes `tax` and is net of `discount`. `share` is the line's part of the order-level tax and discount, so
     the shop submitted `amount - share`. `weight_g` is the weight of all units. A `digital` line is not shipped.
+    `line_id` is the shop's own ID of the line, as submitted.
     """
 
     number: int
@@ -62,6 +63,7 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     share: int = 0
     weight_g: int = 0
     digital: bool = False
+    line_id: str = ""
 
 
 class Units(Struct, frozen=True, kw_only=True, gc=False):

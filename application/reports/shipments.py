@@ -1,7 +1,7 @@
 """The shipments report: one row per order line in each shipped parcel."""
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from datetime import date
 from typing import NamedTuple
 
@@ -10,6 +10,8 @@ from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.keys import decode_id
+from orderwright.domain.order import OrderPlaced
+from orderwright.domain.process import order_stream
 
 
 class ShipmentRow(NamedTuple):
@@ -19,6 +21,7 @@ class ShipmentRow(NamedTuple):
     order_id: str
     parcel: int
     line: int
+    line_id: str
     sku: str
     quantity: int
     warehouse: str
@@ -35,11 +38,22 @@ def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
         parcels: defaultdict[str, Fulfillment] = defaultdict(Fulfillment)
         for recorded in store.read({recorded.stream: 0 for recorded in page}):
             parcels[recorded.stream] = DECIDER.evolve(parcels[recorded.stream], recorded.event)
+        order_ids = {parcel.created.order_id for parcel in parcels.values() if parcel.created}
+        line_ids = _line_ids(store, order_ids)
         for recorded in page:
-            yield from _rows(recorded, parcels[recorded.stream], period)
+            yield from _rows(recorded, parcels[recorded.stream], line_ids, period)
 
 
-def _rows(recorded: RecordedEvent, parcel: Fulfillment, period: Period) -> Iterator[ShipmentRow]:
+def _line_ids(store: HistoryStore, order_ids: set[str]) -> dict[tuple[str, int], str]:
+    """Return the shop's line IDs by encoded order ID and line number."""
+    events = (recorded.event for recorded in store.read({order_stream(order_id): 0 for order_id in order_ids}))
+    placed = (event for event in events if isinstance(event, OrderPlaced))
+    return {(order.order_id, line.number): line.line_id for order in placed for line in order.lines}
+
+
+def _rows(
+    recorded: RecordedEvent, parcel: Fulfillment, line_ids: Mapping[tuple[str, int], str], period: Period
+) -> Iterator[ShipmentRow]:
     order_id, _, number = recorded.stream.removeprefix("fulfillment-").rpartition("+")
     event, warehouse = recorded.event, parcel.created.warehouse if parcel.created else ""
     carrier, tracking = (parcel.carrier, parcel.tracking or "") if parcel.is_numbered else ("", "")
@@ -51,6 +65,7 @@ def _rows(recorded: RecordedEvent, parcel: Fulfillment, period: Period) -> Itera
             order_id=decode_id(order_id),
             parcel=int(number),
             line=units.line,
+            line_id=line_ids[order_id, units.line],
             sku=decode_id(units.sku),
             quantity=units.quantity,
             warehouse=warehouse,

@@ -108,6 +108,9 @@ class Line(Part):
     text: Annotated[
         Note | None, Field(description="Personalization text, such as an engraving.", examples=["For Charles"])
     ] = None
+    line_id: Annotated[
+        Key | None, Field(description="Your shop's ID of this line, for the shipments report.", examples=["8812"])
+    ] = None
 
 
 class ShipTo(Part):

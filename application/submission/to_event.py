@@ -30,6 +30,8 @@ _UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax"}
 def content_hash(order: OrderSubmission) -> str:
     """Return the SHA-256 hash of the order's canonical form."""
     content = order.model_dump(exclude=_UNHASHED_FIELDS, exclude_defaults=True)
+    for line in content["lines"]:
+        line.pop("line_id", None)  # a shop that starts to send it may resubmit older orders
     return sha256(orjson.dumps(content, option=orjson.OPT_SORT_KEYS)).hexdigest()
 
 
@@ -92,6 +94,7 @@ def _line(number: int, line: Line, share: int) -> OrderLine:
         share=share,
         weight_g=line.weight_g,
         digital=line.digital,
+        line_id=line.line_id or "",
     )
 
 

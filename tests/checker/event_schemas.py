@@ -21,6 +21,7 @@ LINE_2 = {
     "share?": "change",
     "weight_g?": "count",
     "digital?": "flag",
+    "line_id?": "nonblank",
 }
 ADDRESS = {
     "name": "nonblank",

@@ -310,3 +310,9 @@ def test_invisible_formatting_does_not_hide_a_card_number() -> None:
 def test_rejected_invisible_character_is_named() -> None:
     errors = errors_of(encoded(document(order_id="A\u200b1", note="a\u202eb")))
     assert ("U+200B" in errors["order_id"], "U+202E" in errors["note"]) == (True, True)
+
+
+def test_line_id_is_stored_but_does_not_make_a_different_order() -> None:
+    order = parse_order(encoded(with_field("lines[0].line_id", "gid://shop/LineItem/7")))
+    assert to_placed(order, NOW).lines[0].line_id == "gid://shop/LineItem/7"
+    assert content_hash(order) == content_hash(parse_order(encoded(VALID_ORDER)))

@@ -4,10 +4,12 @@ import csv
 import json
 
 import pytest
+from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from orderwright.domain.keys import encode_id
 from orderwright.entrypoints.cli.registry import app
+from tests.domain.examples import an_order
 from tests.support.shop import drive
 
 ORDER = "=1+1"
@@ -17,7 +19,7 @@ ORDER = "=1+1"
 def run(shop, database):
     shop.receive("cup")
     shop.receive("pot")
-    shop.place(encode_id(ORDER))
+    shop.place_lines(encode_id(ORDER), *(replace(line, line_id=f"item/{line.number}") for line in an_order().lines))
     shop.wake(shop.worker(), encode_id(ORDER))
     drive(shop, lambda: shop.closed(encode_id(ORDER)))
 
@@ -33,8 +35,8 @@ def run(shop, database):
 def test_shipments_carry_the_shops_ids_and_the_tracking_number(run, shop):
     parcel = shop.view(encode_id(ORDER)).fulfillments[1]
     rows = list(csv.DictReader(run("report shipments --from 2020-01-01 --output csv").splitlines()))
-    assert [(row["order_id"], row["line"], row["sku"], row["carrier"], row["tracking_number"]) for row in rows] == [
-        ("'=1+1", str(units.line), units.sku, parcel.carrier, parcel.tracking) for units in parcel.units
+    assert [(row["order_id"], row["line_id"], row["sku"], row["carrier"], row["tracking_number"]) for row in rows] == [
+        ("'=1+1", f"item/{units.line}", units.sku, parcel.carrier, parcel.tracking) for units in parcel.units
     ]
     assert rows[0]["shipped_at"].endswith("+09:00")
     assert json.loads(run("report payments --from 2020-01-01 --json"))[0]["order_id"] == ORDER
