@@ -6,6 +6,7 @@ custom projection reads only the event types that it handles.
 """
 
 from collections.abc import Iterable, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any
 
@@ -104,6 +105,31 @@ class EventPageReader:
                     EventEnvelope(position, stream, version, kind, event, at, category, subject, part, actor)
                 )
         return envelopes, count, position
+
+
+class PrefetchingPageReader(EventPageReader):
+    """Reads the next page on a second connection while the caller applies the current one."""
+
+    def __init__(self, connection: Connection, *, size: int, models: Iterable[Projection]) -> None:
+        super().__init__(size=size, models=models)
+        self._connection = connection
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="prefetch")
+        self._next: dict[int, Future[Page]] = {}
+
+    def close(self) -> None:
+        self._thread.shutdown(cancel_futures=True)
+        self._connection.close()
+
+    def _read(self, connection: Connection, after: int, up_to: int, only: PartitionFilter | None) -> Page:
+        if only is not None:
+            return super()._read(connection, after, up_to, only)
+        prefetched = self._next.pop(after, None)
+        page = prefetched.result() if prefetched else None
+        if page is None or page.last > up_to:
+            page = super()._read(connection, after, up_to, None)
+        if page.last < up_to:
+            self._next = {page.last: self._thread.submit(super()._read, self._connection, page.last, up_to, None)}
+        return page
 
 
 def page_readers(models: Sequence[Projection], *, size: int) -> dict[str, EventPageReader]:

@@ -17,10 +17,10 @@ from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, versions
-from orderwright.infrastructure.postgres.projections.event_pages import page_readers
+from orderwright.infrastructure.postgres.projections.event_pages import PrefetchingPageReader, page_readers
 from orderwright.infrastructure.postgres.projections.install import install, require_free_names
 from orderwright.infrastructure.postgres.projections.models import read_models
-from orderwright.infrastructure.postgres.projections.session import garbage_collector_paused, replay_session
+from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused, replay_session
 from orderwright.infrastructure.postgres.projections.shadow_tables import (
     BUILD_SCHEMA,
     ShadowTables,
@@ -71,6 +71,7 @@ class PostgresRebuild:
         self._resume: Resume = resume
         self._build_only = build_only
         self._pages = page_readers(self._models, size=page)
+        self._page_size = page
         self._mark = LowWaterMark()
 
     def __enter__(self) -> Self:
@@ -80,8 +81,15 @@ class PostgresRebuild:
         with translate_ddl_errors(), ExitStack() as stack:
             self._connection = stack.enter_context(replay_session(self._dsn))
             prepend_search_path(self._connection, BUILD_SCHEMA)
+            # Safe until the switch: a server crash loses a page's rows and position together.
+            self._connection.execute("SET synchronous_commit = off")
             self._builds = [open_build(self._connection, model, self._resume) for model in self._models]
             self._resumed_from = {build: build.position for build in self._builds}
+            if built_in := [model for model in self._models if model.built_in]:
+                second = connect(self._dsn, application="orderwright replay")
+                reader = PrefetchingPageReader(second, size=self._page_size, models=built_in)
+                stack.callback(reader.close)
+                self._pages |= {model.name: reader for model in built_in}
             self._stack = stack.pop_all()
         return self
 
@@ -105,6 +113,7 @@ class PostgresRebuild:
         """Replace the live tables with the rebuilt ones, in one transaction per projection."""
         reach("before_switch")
         with translate_ddl_errors(), garbage_collector_paused():
+            self._connection.execute("RESET synchronous_commit")
             return [self._finish(build) for build in self._builds]
 
     def _target(self, build: ShadowTables, total: int) -> int:
