@@ -441,8 +441,9 @@ def _apply_void_started(payment: Payment, event: VoidStarted) -> Payment:
 
 def _apply_external_refund(payment: Payment, event: RefundedExternally | ExternalRefundFailed) -> Payment:
     failed = isinstance(event, ExternalRefundFailed)
-    # Once an authorization for the difference has started, its amount relies on the credit.
-    rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and payment.authorized is None and payment.open is None
+    # Once an authorization for the difference has started or a refund is approved, its amount relies on the credit.
+    in_use = payment.authorized is not None or payment.open is not None or bool(payment.refunds)
+    rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and not in_use
     refund = ExternalRefund(
         payment=event.payment, amount=event.amount, failed=failed, of_rejected=rejected and not failed
     )

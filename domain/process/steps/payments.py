@@ -256,6 +256,9 @@ def conclude_capture(view: OrderView, key: RunKey, response: outside.Answer, con
     match response:
         case outside.PaymentCaptured(reference=reference, amount=amount):
             record = payments.RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=now)
+            if view.payment.open and view.payment.one_capture and any(p.picking for p in view.fulfillments.values()):
+                # The capture released the money for a parcel that can leave at any moment.
+                return StepResult(changes=on_payment(view, record, payments.RecordExpiring(at=now)))
             return StepResult(changes=on_payment(view, record))
         case outside.Refused(code=code):
             rejected = payments.RecordCaptureRefused(fulfillment_id=parcel_id, code=code, at=now)

@@ -11,6 +11,7 @@ from orderwright.domain.outside import (
     PaymentDeclined,
     Pending,
 )
+from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.declines import to_decline
 from orderwright.infrastructure.gateways.stripe.objects import Intent
@@ -71,7 +72,10 @@ def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentA
     available = from_stripe(intent.amount_capturable, intent.currency)
     if intent.currency.upper() != request.amount.currency:
         return PaymentDeclined(code="currency_mismatch", hard=False, available=available)
-    if intent.amount_capturable < to_stripe(request.amount):
+    # If an earlier attempt of this request made the authorization, staff may have captured part of it since. Declining
+    # would lose the only reference to that money; the payment sync records the capture.
+    is_retry = intent.metadata.get(metadata.KEY) == metadata.to_stripe_key(request.key)
+    if intent.amount_capturable + (intent.amount_received if is_retry else 0) < to_stripe(request.amount):
         return PaymentDeclined(code="less_held_than_ordered", hard=False, available=available)
     charge = intent.latest_charge
     if charge is None:
