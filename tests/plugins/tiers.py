@@ -32,6 +32,7 @@ INTEGRATION_PATHS = (
     "tests/infrastructure/gateways/",
     "tests/infrastructure/postgres/",
     "tests/memory/test_state_machine.py",
+    "tests/payments/",
     "tests/scale/",
     "tests/servers/",
     "tests/simulation/",

@@ -67,29 +67,13 @@ class _InProcessPool:
         """There are no connections to close."""
 
 
-class StripeAccount:
-    """A fake Stripe account. `status_counts` counts its responses by HTTP status."""
+class InProcessAccount:
+    """A fake Stripe account without a server."""
 
-    def __init__(self) -> None:
-        self._server = StripeServer()
-        self.status_counts = Counter[int]()
-        self._server.handler.handle = self._counted(self._server.handler.handle)  # type: ignore[method-assign]
-        self.url = self._server.url
-        self._thread = Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True)
-        self._thread.start()
+    url = "http://127.0.0.1"  # never connected to
 
-    def close(self) -> None:
-        self._server.shutdown()
-        self._server.server_close()
-        self._thread.join(10)
-
-    def _counted(self, handle: Callable[[Any], Reply]) -> Callable[[Any], Reply]:
-        def counted(request: Any) -> Reply:
-            reply = handle(request)
-            self.status_counts[reply.status] += 1
-            return reply
-
-        return counted
+    def __init__(self, handler: RequestHandler) -> None:
+        self.handler = handler
 
     def behave(self, **changes: Any) -> dict[str, Any]:
         return self._request("/control", "PUT", json.dumps(changes))
@@ -101,7 +85,7 @@ class StripeAccount:
 
     def now(self) -> datetime:
         """Return the time on the fake's clock."""
-        return datetime.fromtimestamp(self._server.handler._store.clock(), UTC)
+        return datetime.fromtimestamp(self.handler._store.clock(), UTC)
 
     def get(self, path: str, **fields: Any) -> dict[str, Any]:
         return self._request(f"/v1/{path}?{urlencode(fields)}", "GET")
@@ -142,18 +126,44 @@ class StripeAccount:
         """Return a real gateway that uses this account and its clock without sockets."""
         client = Client(secret_key, base_url=self.url, threads=1, deadline_s=10, bindings=bindings)
         client.close()
-        client._pool = _InProcessPool(self._server.handler, secret_key)  # type: ignore[assignment]
+        client._pool = _InProcessPool(self.handler, secret_key)  # type: ignore[assignment]
         return StripeGateway(client, now=self.now)
 
     def all(self, kind: str) -> list[dict[str, Any]]:
         """Return all objects of a type, oldest first."""
-        return self._server.handler.all(kind)
+        return self.handler.all(kind)
 
     def _request(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
-        response = _InProcessPool(self._server.handler, SECRET_KEY).request(method, path, body or "")
+        response = _InProcessPool(self.handler, SECRET_KEY).request(method, path, body or "")
         if response.status != 200:
             raise HTTPError(path, response.status, response.body.decode(), Message(), BytesIO(response.body))
         return dict(json.loads(response.body))
+
+
+class StripeAccount(InProcessAccount):
+    """A fake Stripe account with an HTTP server. `status_counts` counts its responses by HTTP status."""
+
+    def __init__(self) -> None:
+        self._server = StripeServer()
+        super().__init__(self._server.handler)
+        self.status_counts = Counter[int]()
+        self._server.handler.handle = self._counted(self._server.handler.handle)  # type: ignore[method-assign]
+        self.url = self._server.url
+        self._thread = Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True)
+        self._thread.start()
+
+    def close(self) -> None:
+        self._server.shutdown()
+        self._server.server_close()
+        self._thread.join(10)
+
+    def _counted(self, handle: Callable[[Any], Reply]) -> Callable[[Any], Reply]:
+        def counted(request: Any) -> Reply:
+            reply = handle(request)
+            self.status_counts[reply.status] += 1
+            return reply
+
+        return counted
 
 
 @pytest.fixture

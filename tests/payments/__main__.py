@@ -1,0 +1,25 @@
+"""Search for payment histories that violate a property, or trace one history."""
+
+import argparse
+import logging
+import sys
+
+import structlog
+
+from tests.payments.histories import generate, shrink, violation
+from tests.payments.scenario import run
+
+parser = argparse.ArgumentParser(prog="python -m tests.payments", description=__doc__)
+parser.add_argument("history", nargs="?", help="print this history's actions, requests and events")
+parser.add_argument("--seed", type=int, default=0, help="the first seed")
+parser.add_argument("--count", type=int, default=1000, help="the number of seeds")
+arguments = parser.parse_args()
+structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
+
+if arguments.history:
+    run(arguments.history, print)
+else:
+    for seed in range(arguments.seed, arguments.seed + arguments.count):
+        if violation(generate(seed)):
+            history = shrink(generate(seed))
+            sys.exit(f"seed {seed}: {violation(history)}\n{history}")

@@ -1,0 +1,104 @@
+"""Generate random histories, and shrink the ones that fail."""
+
+from random import Random
+
+from tests.payments.scenario import run
+
+OPTIONS = (
+    {"manual": 3, "automatic": 2, "stored": 1},
+    {"": 1, "multicapture": 1},
+    {"": 1, "saved": 2},  # the checkout saves the card
+    {"": 3, "session": 1},  # a Checkout Session instead of a PaymentIntent
+    {"": 4, "unpaid": 1},  # the customer has not paid yet
+    {"": 10, "too_little": 1, "too_much": 1},
+    {"": 2, "split": 3, "backorder": 1},  # all, some or none of the goods are in stock
+    {"": 4, "preorder": 1},
+    {"": 4, "digital": 1},
+    {"": 2, "carrier": 1},  # parcels ship without a pick list
+    {"": 4, "low_balance": 1},  # refunds stay pending
+    {"": 1, "oldest": 1},  # people at Stripe act on the oldest matching object instead of the newest
+)
+AT_STRIPE = {
+    "pay good": 3,
+    "pay bad": 1,
+    "void": 2,
+    "stripe_refund": 2,
+    "stripe_refund 500": 2,
+    "capture": 2,
+    "capture 1000": 1,
+    "capture 3500": 1,
+    "capture 1000 false": 2,
+    "capture 2500 false": 1,
+    "dispute": 2,
+    "dispute 800": 1,
+    "decide won": 2,
+    "decide lost": 2,
+    "settle_refund failed": 2,
+    "settle_refund succeeded": 1,
+}
+WEBHOOKS = {"webhook": 5, "webhook 1": 1, "webhook 3": 1, "poll": 4}
+OPERATOR = {
+    "ship": 7,
+    "ship 1": 2,
+    "stock cup": 1,
+    "stock pot": 3,
+    "cancel": 2,
+    "cancel 1": 1,
+    "cancel 2": 1,
+    "refund": 1,
+    "refund 200": 2,
+    "hold": 1,
+    "release": 5,
+    "collect again": 3,
+    "collect written_off": 1,
+    "new_payment manual": 1,
+    "new_payment automatic": 1,
+    "new_payment stored": 1,
+}
+DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
+
+
+def generate(seed):
+    rng = Random(seed)
+
+    def pick(weights):
+        return rng.choices(list(weights), list(weights.values()))[0]
+
+    def action():
+        prefix = pick({"": 7, "lag ": 1, f"race {rng.randrange(6)} ": 2})
+        name = pick(enabled)
+        return name if name in DELAYS else prefix + name
+
+    # Swarm testing: with a random subset of the actions, rare combinations become likely.
+    weights = AT_STRIPE | WEBHOOKS | OPERATOR | DELAYS
+    enabled = dict(rng.sample(list(weights.items()), rng.choice([8, 16, len(weights)])))
+    options = [option for group in OPTIONS if (option := pick(group))]
+    before = [action() for _ in range(rng.choice([0, 0, 2, 5]))]
+    return _format(options, [*before, "submit", *(action() for _ in range(rng.randint(3, 24)))])
+
+
+def violation(history):
+    """Return the message of the property that the history violates, or an empty string."""
+    try:
+        run(history)
+    except AssertionError as error:
+        return str(error)
+    return ""
+
+
+def shrink(history):
+    """Remove actions and options for as long as the same property is violated."""
+    name = violation(history).partition(":")[0]
+    head, _, tail = history.partition(": ")
+    options, actions, previous = head.split(), tail.split("; "), None
+    while previous != (previous := _format(options, actions)):
+        for words in (actions, options):
+            for index in reversed(range(len(words))):
+                word = words.pop(index)
+                if violation(_format(options, actions)).partition(":")[0] != name:
+                    words.insert(index, word)
+    return previous
+
+
+def _format(options, actions):
+    return f"{' '.join(options)}: {'; '.join(actions)}"

@@ -1,0 +1,110 @@
+"""The properties, computed from the fake Stripe's objects and a price list. This module imports no product code.
+
+Each assertion message starts with the name of the property.
+"""
+
+from collections import Counter
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+PRICES = {"cup": 500, "pot": 3000, "ebook": 700}
+SHIPPING = 499
+NOTICE_WITHIN = timedelta(hours=2)
+"""Even without a webhook, an older loss must stop the goods."""
+
+
+def price(parcels):
+    units = [item for parcel in parcels for item in parcel.units]
+    return sum(PRICES[item.sku] * item.quantity for item in units) + SHIPPING * any(u.sku != "ebook" for u in units)
+
+
+@dataclass
+class Loss:
+    """A refund, dispute or released authorization that the product did not cause. `events` are Stripe's event IDs."""
+
+    object_id: str
+    amount: int
+    at: datetime
+    events: set[str]
+    known: bool
+    accepted: bool = False
+
+
+class Oracle:
+    def __init__(self, account, total):
+        self.account, self.total = account, total
+        self.losses = []
+        self.approved_refunds = self.written_off = 0
+        self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
+        self.known_captures = Counter()
+
+    def captures(self):
+        return Counter({intent["id"]: intent["amount_received"] for intent in self.account.all("payment_intent")})
+
+    def _capturable(self):
+        return sum(intent["amount_capturable"] for intent in self.account.all("payment_intent"))
+
+    def _refunds(self):
+        return [refund for refund in self.account.all("refund") if refund["status"] != "failed"]
+
+    def _disputes(self):
+        return [dispute for dispute in self.account.all("dispute") if dispute["status"] != "won"]
+
+    def check_charge(self, intent_id):
+        """Check a capture that the product has just made. Captures that it could not know of are not its fault."""
+        self.known_captures[intent_id] = self.captures()[intent_id]
+        charged = self.known_captures.total() - self.returned
+        assert charged <= self.total, f"overcharge: {charged} captured for an order of {self.total}"
+
+    def check_release(self, parcels, processed_events):
+        """Check that money covers all released parcels, as far as the product can know."""
+        cover = self.captures().total() + self._capturable() + self.written_off
+        in_effect = {item["id"] for item in self._refunds() + self._disputes()}
+        for loss in self.losses:
+            known = loss.known or loss.events & processed_events or self.account.now() - loss.at >= NOTICE_WITHIN
+            if loss.object_id.startswith("pi_"):
+                cover += 0 if known else loss.amount
+            elif known and loss.object_id in in_effect and not loss.accepted:
+                cover -= loss.amount
+        assert price(parcels) <= cover, f"release: goods worth {price(parcels)} against {cover}"
+
+    def check_ledger(self, payment):
+        for intent, captured in self.captures().items():
+            refunded = sum(refund["amount"] for refund in self._refunds() if refund["payment_intent"] == intent)
+            ours = payment.captured_on(intent), payment.refunded_on(intent)
+            assert ours == (captured, refunded), f"ledger: captured and refunded {ours}, not {captured, refunded}"
+        lost = {"lost": True, "won": False}
+        theirs = {item["id"]: (item["amount"], lost.get(item["status"])) for item in self.account.all("dispute")}
+        ours = {reference: (item.amount.amount, item.lost) for reference, item in payment.disputes.items()}
+        assert ours == theirs, f"ledger: disputes {list(ours.values())}, not {list(theirs.values())}"
+
+    def check_closed_order(self):
+        assert not self._capturable(), "authorization: the order is closed and money is still on hold"
+
+    def check_open_order(self, items, *, closed):
+        """Check an order that has had all the stock and time it needs."""
+        assert closed or {item.kind for item in items} & {"hold", "unpaid"}, "stuck: the order is open and not listed"
+        disputed = sum(item["amount"] for item in self._disputes() if item["status"] != "lost")
+        assert _listed(items, "dispute") == disputed, f"unlisted: open disputes of {disputed}"
+
+    def check_balance(self, shipped, items):
+        """Check an order with nothing left to ship and no open dispute.
+
+        An operator's refund may be goodwill or may return an overpayment, so it widens the acceptable range.
+        """
+        kept = self.captures().total() - sum(item["amount"] for item in self._refunds() + self._disputes())
+        value, owed, missing = price(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
+        state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
+        minimum = value - self.approved_refunds - self.written_off
+        assert kept - owed <= value, f"unlisted: surplus, {state}"
+        assert kept + missing >= minimum, f"unlisted: deficit, {state}"
+        assert kept - owed + missing <= value, f"overstated: too much is listed as missing, {state}"
+        # A failed Dashboard refund was promised to the customer too.
+        failed = sum(r["amount"] for r in self.account.all("refund") if r["status"] == "failed" and not r["metadata"])
+        assert kept - owed + missing >= minimum - failed, f"overstated: too much is listed as owed, {state}"
+        paid = sum(refund["amount"] for refund in self._refunds() if refund["metadata"])
+        assert paid + owed >= self.approved_refunds, f"unlisted: an approved refund was not paid, {state}"
+
+
+def _listed(items, *kinds):
+    return sum(item.amount.amount for item in items if item.kind in kinds)

@@ -1,0 +1,353 @@
+"""Run a history against the real worker, commands, webhook processing and Stripe adapter, in one thread.
+
+A history is text: `manual saved: submit; capture 1000; ship`. The words before the colon are options (see `OPTIONS` in
+histories.py). Each action names a method of `Scenario`, and does nothing if Stripe or the product rejects it.
+"""
+
+import json
+from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
+from datetime import timedelta
+from urllib.error import HTTPError
+
+from msgspec import structs
+
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.commands.parcels import ShipParcel
+from orderwright.application.commands.payments import ChangePaymentToken, CollectPayment, RefundOrder
+from orderwright.application.engine.retry import RetryPolicy
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process import OrderView, Policy, attention, extend
+from orderwright.domain.values import OrderLine
+from orderwright.infrastructure.gateways.inprocess.stateless import StatelessServices
+from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
+from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
+from orderwright.workers.webhooks.catch_up import catch_up
+from orderwright.workers.webhooks.inbox import InboxProcessor
+from tests.domain.examples import an_order
+from tests.payments.oracle import PRICES, SHIPPING, Loss, Oracle
+from tests.payments.storage import ORDER, Bindings, Inbox
+from tests.servers.stripe import MULTICAPTURE, InProcessAccount
+from tests.support.faulty_stores import FaultyMemory
+from tests.support.shop import Shop, order_placed_request, step_once
+
+DAY = 24 * 60
+EVENT_RETENTION = timedelta(days=29)
+WORKER_KEY = "sk_test_worker"
+CARDS = {"good": "pm_card_visa", "bad": "pm_card_chargeDeclinedIncorrectCvc"}
+
+
+def run(history, trace=lambda _line: None):
+    """Run the history and let the order finish. Raises `AssertionError` if a property does not hold."""
+    options, _, actions = history.partition(":")
+    scenario = Scenario(set(options.split()), trace)
+    with closing(scenario.shop):
+        for action in filter(str.strip, actions.split(";")):
+            scenario.step(action)
+        scenario.finish()
+    return scenario
+
+
+class Scenario:
+    def __init__(self, options, trace):
+        self.options, self.trace = options, trace
+        self.store, self.bindings = FaultyMemory(), Bindings()
+        self.account = InProcessAccount(RequestHandler(lambda: self.store.now().timestamp()))
+        self.account.behave(multicapture="multicapture" in options, low_balance="low_balance" in options)
+        payments = self.account.gateway(WORKER_KEY, self.bindings)
+        gateways = replace(StatelessServices().gateways(), payments=payments)
+        self.shop = shop = Shop(self.store, gateways)
+        sender = "carrier" if "carrier" in options else "person"
+        shop.policy = Policy(sync_payments=True, paid_before=("pi_", "cs_"), sender=sender)
+        shop.handler = replace(shop.handler, policy=shop.policy)
+        self.worker = shop.worker(lease=timedelta(days=9999), retry=RetryPolicy(attempts=99, base_s=1, cap_s=1))
+        self.inbox, self.reader = Inbox(self.store), self.account.gateway(bindings=self.bindings)
+        self.processor = InboxProcessor(self.inbox, self.reader.find_order, shop.handler, shop.announce)
+
+        quantities = {"cup": 3, "pot": 1} | ({"ebook": 1} if "digital" in options else {})
+        self.lines = [
+            OrderLine(number=number, sku=sku, quantity=quantity, amount=PRICES[sku] * quantity, digital=sku == "ebook")
+            for number, (sku, quantity) in enumerate(quantities.items(), 1)
+        ]
+        self.oracle = Oracle(self.account, sum(line.amount for line in self.lines) + SHIPPING)
+        self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
+        self.polled_at = self.store.now()
+        self.paused = self.lose_next = False
+        self.captures_before_run = self.oracle.captures()
+        self._handle, self.account.handler.handle = self.account.handler.handle, self._on_request
+        self._write, self.store._write = self.store._write, self._on_append
+
+        for sku in () if "backorder" in options else ("cup",) if "split" in options else ("cup", "pot"):
+            self.stock(sku)
+        self.customer = self.account.customer()
+        self.token = self._checkout(options)
+        if "unpaid" not in options:
+            self.pay("good")
+
+    # The customer and the bank
+
+    def pay(self, card):
+        if self.token.startswith("cs_"):
+            self.account.complete_customer_action(self.token, CARDS[card])
+        elif self.token.startswith("pi_"):
+            self.account.post(f"payment_intents/{self.token}/confirm", {"payment_method": CARDS[card]})
+
+    def dispute(self, amount=None):
+        disputed = {dispute["payment_intent"] for dispute in self.account.all("dispute")}
+        for intent in self._select("payment_intent", lambda it: it["amount_received"] and it["id"] not in disputed):
+            fields = {"amount": min(amount, intent["amount_received"])} if amount else {}
+            self._record_loss(self.account.get(f"disputes/{self.account.dispute(intent['id'], **fields)}"))
+
+    def decide(self, status):
+        for dispute in self._select("dispute", lambda it: it["status"] not in {"won", status}):
+            self.account.set_status(dispute["id"], status)
+
+    def settle_refund(self, status):
+        for refund in self._select("refund", lambda it: it["status"] not in {"failed", status}):
+            self.account.set_status(refund["id"], status)
+
+    # A user of the Stripe Dashboard
+
+    def capture(self, amount=None, final="true"):
+        for intent in self._select("payment_intent", lambda it: it["amount_capturable"]):
+            captured = amount or intent["amount_capturable"]
+            fields = {"amount_to_capture": captured, "final_capture": final}
+            self.account.post(f"payment_intents/{intent['id']}/capture", fields)
+            if final == "true":
+                self._record_loss({**intent, "amount": intent["amount_capturable"] - captured})
+
+    def void(self):
+        for intent in self._select("payment_intent", lambda it: it["status"].startswith("requires_")):
+            self.account.post(f"payment_intents/{intent['id']}/cancel")
+            self._record_loss({**intent, "amount": intent["amount_capturable"]})
+
+    def stripe_refund(self, amount=None):
+        for charge in self._select("charge", lambda it: it["amount_captured"] > it["amount_refunded"]):
+            fields = {"charge": charge["id"]} | ({"amount": amount} if amount else {})
+            self._record_loss(refund := self.account.post("refunds", fields))
+            if not self.view.payment.accepted and self.oracle.captures().total() != self.oracle.total:
+                self.oracle.returned += refund["amount"]
+
+    # The operator
+
+    def submit(self):
+        if self.view.order.placed is None:
+            not_before = self.store.now() + timedelta(days=10) if "preorder" in self.options else None
+            placed = structs.replace(an_order(*self.lines), payment_token=self.token, not_before=not_before)
+            self.bindings.add(self.token)
+            self.store.append([order_placed_request(placed, self.store, self.shop.policy)])
+
+    def stock(self, sku):
+        self.shop.receive(sku)
+
+    def ship(self, cups=None):
+        for number in self._pick_list()[:1]:
+            self._execute(ShipParcel, parcel=number, lines={1: cups} if cups else None)
+
+    def cancel(self, line=None):
+        self._execute(CancelOrder, lines={line: 1} if line else None)
+
+    def refund(self, amount=None):
+        self.oracle.approved_refunds += self._execute(RefundOrder, amount=amount).refunded.amount
+
+    def hold(self):
+        self._execute(HoldOrder)
+
+    def release(self):
+        """Release all holds. That accepts only the losses that the operator could see."""
+        if self.view.order.holds:
+            self._execute(ReleaseOrder)
+            for loss in self.oracle.losses:
+                loss.accepted = loss.object_id in {*self.view.payment.disputes, *self.view.payment.external_refunds}
+
+    def collect(self, how):
+        if settled := self._execute(CollectPayment, how=how).settled:
+            self.oracle.written_off += settled.amount
+
+    def new_payment(self, kind):
+        """Switch to another payment, which the customer completes if the order accepts it."""
+        token = self._checkout({kind, "saved"})
+        self._execute(ChangePaymentToken, token=token)
+        self.bindings.add(token)
+        if kind != "stored":
+            self.account.post(f"payment_intents/{token}/confirm", {"payment_method": CARDS["good"]})
+
+    # Time and the network
+
+    def wait(self, minutes):
+        """Skip time, as in an outage that outlasts neither an idempotency key in use nor Stripe's event list."""
+        if minutes > DAY and self.view.payment.open:
+            self.step("wait 2")
+            self.step("wait 2")
+        if self.store.now() + timedelta(minutes=minutes) - self.polled_at > EVENT_RETENTION:
+            self.poll()
+        self.store.clock.advance(timedelta(minutes=minutes))
+
+    def webhook(self, age=0):
+        """Deliver one event, whether or not it was delivered before. Age 0 is the newest."""
+        webhooks = [hook for event in self.account.all("event") if (hook := parse_webhook(json.dumps(event).encode()))]
+        if webhooks:
+            self.inbox.add(webhooks[-1 - age % len(webhooks)])
+            self.processor.process_batch()
+
+    def poll(self):
+        self.polled_at = self.store.now()
+        catch_up(self.inbox, self.reader.list_events)
+        self.processor.process_batch()
+
+    def race(self, delay, *action):
+        """Act during a later request of the worker. Each has two points: before Stripe handles it, and after."""
+        self.races.append((delay, " ".join(map(str, action))))
+
+    def lose_response(self):
+        self.lose_next = True
+
+    def lag(self, *action):
+        """Act, and continue with the next action before the worker runs."""
+        self.paused = True
+        self._act(" ".join(map(str, action)))
+
+    # Execution
+
+    def step(self, action):
+        self.paused = False
+        self._act(action)
+        if not self.paused:
+            self._run_worker()
+
+    def finish(self):
+        """Let the order finish unaided and check it. Then cancel the rest, decide the disputes and check the balance."""
+        for action in ("submit", "stock cup", "stock pot"):
+            self.step(action)
+        self._quiesce(2, 120, 11 * DAY, 4 * DAY)
+        self.step("cancel")
+        for _ in self.account.all("dispute"):
+            self.step("decide lost")
+        self._quiesce(120)
+        shipped = [parcel for parcel in self.view.fulfillments.values() if parcel.handed_over]
+        self.oracle.check_balance(shipped, attention.order_items(self.view))
+
+    def _quiesce(self, *waits):
+        for minutes in waits:
+            self.step(f"wait {minutes}")
+            head = None
+            while head != (head := self.store.head()):
+                for action in ("ship", "poll", "wait 2"):
+                    self.step(action)
+                assert head < 1000, "loop: the order keeps recording events"
+            self.races.clear()
+            if self.view.order.closed:
+                self.oracle.check_closed_order()
+        dead = [(run.key.step.value, run.last_error) for run in self.store.runs() if run.state == "dead"]
+        assert all(step == "refund" for step, _ in dead), f"dead letter: {dead}"
+        self.oracle.check_ledger(self.view.payment)
+        self.oracle.check_open_order(attention.order_items(self.view), closed=self.view.order.closed)
+
+    def _act(self, action):
+        self.trace(action.strip())
+        name, *arguments = (int(word) if word.isdecimal() else word for word in action.split())
+        with suppress(HTTPError, CommandRefused):
+            getattr(self, name)(*arguments)
+
+    def _run_worker(self):
+        if self.view.payment.open is None:
+            self.captures_before_run = self.oracle.captures()
+        for _ in range(200):
+            self.processor.process_batch()
+            if self.violations:
+                raise self.violations[0]
+            runs, now = self.store.runs(), self.store.now()
+            if all(run.state == "dead" or (run.state != "running" and run.due_at > now) for run in runs):
+                if self._pick_list() and self.view.payment.open is None:  # an open call may be replacing the money
+                    self._check_release()
+                return
+            self.shop.wake(self.worker, ORDER)
+            step_once(self.worker)
+        raise AssertionError(f"loop: {[run.key.step.value for run in runs]} keep running")
+
+    def _on_request(self, request):
+        if WORKER_KEY not in request.headers["authorization"]:
+            return self._handle(request)
+        self._run_races()
+        before, reply = self.oracle.captures(), self._handle(request)
+        self.trace(f"      {request.method} {request.path} {reply.status}")
+        with self._deferred_errors():
+            if (request.method, request.path) == ("POST", "/v1/payment_intents"):  # charging again needs a fresh read
+                self.oracle.known_captures |= self.captures_before_run
+            if (object_id := request.path.rpartition("/")[2]) in before:
+                self.oracle.known_captures[object_id] = before[object_id]
+            for intent_id in self.oracle.captures() - before:
+                self.oracle.check_charge(intent_id)
+        self._run_races()
+        if self.lose_next and request.method == "POST":
+            self.lose_next = False
+            return replace(reply, lost=True)
+        return reply
+
+    def _run_races(self):
+        due = [action for delay, action in self.races if not delay]
+        self.races = [(delay - 1, action) for delay, action in self.races if delay]
+        with self._deferred_errors():
+            for action in due:
+                self._act(action)
+
+    def _on_append(self, request):
+        self._write(request)
+        before = self._released().keys()
+        for stream, event in request.events:
+            if not stream.startswith("stock-"):
+                self.view = extend(self.view, stream, [event])
+                self.trace(f"    {type(event).__name__}: {event.summary()}")
+        payment = self.view.payment
+        self.bindings.update(filter(None, payment.accepted))
+        for loss in self.oracle.losses:
+            loss.known |= loss.object_id in {*payment.disputes, *payment.external_refunds}
+        if self._released().keys() - before:
+            with self._deferred_errors():
+                self._check_release()
+
+    @contextmanager
+    def _deferred_errors(self):
+        """Keep errors from the worker, which would treat them as a failed call."""
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - raised by `_run_worker`
+            self.violations.append(error)
+
+    def _check_release(self):
+        self.oracle.check_release(self._released().values(), self.inbox.done)
+
+    def _released(self):
+        parcels = self.view.fulfillments.items()
+        return {number: p for number, p in parcels if p.picking or p.handed_over or p.open == "hand_over"}
+
+    def _pick_list(self):
+        return [number for number, parcel in self.view.fulfillments.items() if parcel.picking]
+
+    def _execute(self, command, **fields):
+        return self.shop.handler.execute(command(ORDER, **fields), actor="ada").effect
+
+    def _select(self, kind, condition):
+        """Return a list with at most one matching Stripe object."""
+        matches = list(filter(condition, self.account.all(kind)))
+        return matches[:1] if "oldest" in self.options else matches[-1:]
+
+    def _record_loss(self, subject):
+        events = [event["id"] for event in self.account.all("event") if event["data"]["object"]["id"] == subject["id"]]
+        events = events[-1:] if subject["object"] == "payment_intent" else events
+        known = self.view.order.placed is None
+        self.oracle.losses.append(Loss(subject["id"], subject["amount"], self.store.now(), set(events), known))
+
+    def _checkout(self, options):
+        """Create an unconfirmed payment or a stored card, and return its token."""
+        post, fields = self.account.post, {"customer": self.customer}
+        if "stored" in options:
+            return f"{self.customer}/{post('payment_methods/pm_card_visa/attach', fields)['id']}"
+        amount = self.oracle.total + 600 * (("too_much" in options) - ("too_little" in options))
+        intent = {"capture_method": "automatic" if "automatic" in options else "manual"}
+        intent |= {"setup_future_usage": "off_session"} if "saved" in options else {}
+        if "session" not in options:
+            return post("payment_intents", fields | MULTICAPTURE | intent | {"amount": amount, "currency": "eur"})["id"]
+        fields |= {f"payment_intent_data[{name}]": value for name, value in intent.items()}
+        fields |= {"line_items[0][price_data][currency]": "eur", "line_items[0][price_data][unit_amount]": amount}
+        return post("checkout/sessions", fields | MULTICAPTURE | {"mode": "payment"})["id"]

@@ -1,0 +1,94 @@
+"""The payment properties hold in random histories, and the same histories expose seeded bugs."""
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.application.commands import payments as commands
+from orderwright.domain.process import attention, payment_sync, pricing
+from orderwright.domain.process.steps import sync
+from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
+from tests.payments.histories import generate, shrink, violation
+from tests.payments.scenario import run
+from tests.plugins.seeds import run_seed
+
+BATCH_SIZE = 80
+REGRESSIONS = {
+    "staff refund a mismatched payment after our own refund of it failed": (
+        "automatic too_little: submit; cancel; settle_refund failed; stripe_refund 500"
+    ),
+    "a replacement payment is captured before the first authorization": (
+        "stored preorder: submit; new_payment automatic; lag poll; hold"
+    ),
+    "one part of a refund is pending and another is rejected": (
+        "stored digital low_balance: submit; lag stripe_refund; ship; refund"
+    ),
+    "staff capture part of an authorization whose response was lost": (
+        "stored multicapture: lose_response; submit; capture 1000 false"
+    ),
+    "a single capture releases the money for a parcel on the pick list": (
+        "digital: submit; wait 130; new_payment stored; wait 10050"
+    ),
+}
+
+
+def returns(value):
+    return lambda _original: lambda *_, **__: value
+
+
+def sets(**fields):
+    return lambda original: lambda *arguments: replace(original(*arguments), **fields)
+
+
+def hides(kind):
+    return lambda original: lambda view: [item for item in original(view) if item.kind != kind]
+
+
+# The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
+BUGS = {
+    "no sync after a wait": (201, "release", sync, "_has_waited", returns(False)),
+    "no hold after a loss": (13, "release", payment_sync, "_holds", returns(())),
+    "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
+    "external captures pay for nothing": (24, "overcharge", pricing, "unused_credit", returns(0)),
+    "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
+    "refunds never fail": (68, "ledger", payment_state, "_refund", sets(status="succeeded")),
+    "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
+    "unused payments are not voided": (14, "authorization", payment_sync, "_unused_payments", returns(())),
+    "shortfalls are not listed": (0, "unlisted", attention, "order_items", hides("shortfall")),
+    "money owed is not listed": (21, "unlisted", attention, "order_items", hides("money_owed")),
+}
+
+
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 9))])
+def test_the_properties_hold_in_random_histories(batch):
+    first = run_seed() * 1000 + batch * BATCH_SIZE
+    for history in map(generate, range(first, first + BATCH_SIZE)):
+        if message := violation(history):
+            pytest.fail(f"{message}\nTrace it with: python -m tests.payments '{shrink(history)}'")
+
+
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_the_properties_hold_in_histories_that_once_failed(name):
+    run(REGRESSIONS[name])
+
+
+@pytest.mark.xfail(strict=True, reason="the payment is first read when the order is released or cancelled")
+def test_the_ledger_has_the_prepayment_of_an_order_held_before_its_authorization():
+    run("automatic: lag submit; lag poll; hold")
+
+
+@pytest.mark.parametrize("checkout", ["automatic", "manual", "manual multicapture", "manual saved session", "stored"])
+def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
+    scenario = run(f"{checkout} split digital: submit; ship; stock pot; ship")
+    assert scenario.oracle.captures().total() == scenario.oracle.total
+    assert not attention.order_items(scenario.view)
+
+
+@pytest.mark.parametrize("name", BUGS)
+def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
+    seed, expected, module, attribute, mutate = BUGS[name]
+    histories = map(generate, range(seed, seed + 1000))
+    with monkeypatch.context() as patch:
+        patch.setattr(module, attribute, mutate(getattr(module, attribute)))
+        caught = next((history for history in histories if violation(history).startswith(expected)), "")
+    assert caught
+    run(caught)
