@@ -169,7 +169,7 @@ def test_partial_success_exits_with_code_4(dlq: DlqCli) -> None:
     dlq.add_message(b"{2")
     result = dlq.call("retry", "1", "2", "--reason", "again")
     assert result.exit_code == 4
-    assert "letter 1: it came from 'elsewhere', which is not an Orderwright queue" in result.stderr
+    assert "letter 1: the message came from 'elsewhere', which is not an Orderwright queue" in result.stderr
     assert "letter 2: sent to ow_orders" in result.stderr
 
 
