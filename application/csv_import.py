@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from orderwright.application.support.text_tables import Column, Row, Table, normalize_header
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason
 
@@ -141,7 +141,7 @@ def _parse_id(text: str, name: str, location: str) -> str:
         raise CommandRefused(f"the {name} was shortened by a spreadsheet: format its column as text", field=location)
     if text.startswith('="') and text.endswith('"'):  # exports write ="007" to keep leading zeros in Excel
         text = text[2:-1]
-    return keys.encode_id(keys.validate_id(text, f"{location}: {name}"))
+    return id_encoding.encode_id(id_encoding.validate_id(text, f"{location}: {name}"))
 
 
 def _parse_cancellations(table: Table, rows: Iterator[Row]) -> Iterator[Cancellation]:

@@ -11,7 +11,7 @@ import sys
 
 from orderwright.application.settings.model import load
 from orderwright.application.support import logs
-from orderwright.entrypoints.bootstrap import Runtime, roles
+from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 
 SECRETS = ("DATABASE_URL", "ORDERWRIGHT_BROKER_URL")
@@ -34,7 +34,7 @@ def main() -> None:
     settings, _ = load(flags, environment={name: os.environ[name] for name in SECRETS})
     with Runtime(settings) as runtime:
         gateways = None if options.gateway else StatelessServices().gateways()
-        role = roles.step_worker(runtime, gateways=gateways)
+        role = processes.step_worker(runtime, gateways=gateways)
         signal.signal(signal.SIGTERM, lambda *_: role.stop())
         sys.stdout.write("ready\n")
         sys.stdout.flush()

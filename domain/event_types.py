@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, get_args
 
-from orderwright.domain.dead_letters import DeadLetterEvent
+from orderwright.domain.dead_letter_events import DeadLetterEvent
 from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.stock import StockEvent
 

@@ -4,13 +4,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.application.breakers.fleet import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, State, Transition
-from orderwright.application.breakers.outage_credits import ExcludeOutageTime, no_outage_credit
+from orderwright.application.breakers.retry_restoration import ExcludeOutageTime, no_outage_credit
+from orderwright.application.breakers.shared_breakers import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.state_machine import apply, expire_override
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 BREAKER_NAMES = tuple(sorted(set(DEPENDENCY.values())))

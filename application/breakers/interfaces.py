@@ -3,13 +3,13 @@
 `Gate` decides whether a call to an external service is allowed. `Grants` decides how many jobs a worker may claim for a
 service whose calls are limited. `Breakers` combines both.
 
-`application.breakers.fleet` has the real implementation; `AllClosed` allows every call. Implementations must be
+`application.breakers.shared_breakers` has the real implementation; `AllClosed` allows every call. Implementations must be
 thread-safe. A `dependency` argument is the name of an external service.
 """
 
 from typing import Protocol
 
-from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.jobs import Run, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 

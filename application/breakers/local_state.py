@@ -14,7 +14,7 @@ from datetime import datetime
 from orderwright.application.breakers.call_window import CallWindow, TripReason
 from orderwright.application.breakers.model import Breaker, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
-from orderwright.domain.process.runs import Run
+from orderwright.domain.process.jobs import Run
 
 RunId = tuple[object, int]
 

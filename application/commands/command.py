@@ -11,7 +11,7 @@ from typing import Any, ClassVar, TypeVar
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
@@ -68,7 +68,7 @@ class OrderCommand(ABC):
     order_id: str
 
     def __post_init__(self) -> None:
-        for name, value in {"order_id": keys.validate_id(self.order_id, "order_id"), **self.validate()}.items():
+        for name, value in {"order_id": id_encoding.validate_id(self.order_id, "order_id"), **self.validate()}.items():
             object.__setattr__(self, name, value)
 
     def validate(self) -> dict[str, object]:
@@ -115,7 +115,7 @@ class StockCommand(ABC):
         check_warehouse(self.warehouse)
         if type(self.quantity) is not int:
             raise CommandRefused(f"must be a whole number, not {self.quantity!r}", field="quantity")
-        object.__setattr__(self, "sku", keys.validate_id(self.sku, "sku"))
+        object.__setattr__(self, "sku", id_encoding.validate_id(self.sku, "sku"))
 
     def idempotency_key(self, key: str, /) -> str:
         """Return the key to deduplicate by, given the caller's."""
@@ -154,7 +154,7 @@ def by_line(units: Iterable[Units]) -> Counter[int]:
 def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     """Return the units with their SKUs as the shop spells them, in line order."""
     return tuple(
-        Units(line=line.number, sku=keys.decode_id(line.sku), quantity=quantities[line.number])
+        Units(line=line.number, sku=id_encoding.decode_id(line.sku), quantity=quantities[line.number])
         for line in require_placed(view).lines
         if quantities[line.number]
     )

@@ -12,7 +12,6 @@ from typing import Any
 
 from msgspec import structs
 
-from orderwright.application.commands.appending import append, request_for
 from orderwright.application.commands.command import (
     Command,
     CommandContext,
@@ -21,6 +20,7 @@ from orderwright.application.commands.command import (
     StockCommand,
     Transition,
 )
+from orderwright.application.commands.event_writer import append, request_for
 from orderwright.application.commands.idempotency import command_id, find_earlier
 from orderwright.application.commands.result import (
     CommandResult,
@@ -34,7 +34,7 @@ from orderwright.application.commands.result import (
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.commands.stock_additions import Booking, StockAddition
 from orderwright.application.commands.stock_losses import StockLoss
-from orderwright.application.engine.batch import TransactionalStore
+from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
@@ -44,9 +44,9 @@ from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
-from orderwright.domain.keys import decode_id, encode_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.context import require_placed
 
 MAX_ATTEMPTS = 10

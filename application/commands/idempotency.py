@@ -11,7 +11,7 @@ from orderwright.application.commands.command import OrderCommand, StockCommand,
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import encode_id, validate_id
+from orderwright.domain.id_encoding import encode_id, validate_id
 
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
 

@@ -18,7 +18,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView, outside_payments
-from orderwright.domain.process.pricing import value_cancelled
+from orderwright.domain.process.capture_amounts import value_cancelled
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.values import Address
 

@@ -12,7 +12,7 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, fulfillment_stream, shipment_reports
-from orderwright.domain.process.pricing import value_handed_over
+from orderwright.domain.process.capture_amounts import value_handed_over
 from orderwright.domain.process.steps import picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, parcel_stock
 

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Money, Units
 
 SUMMARY_LINES = 10

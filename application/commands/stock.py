@@ -9,7 +9,7 @@ from itertools import islice
 from orderwright.application.commands.command import StockBatchCommand, StockCommand, check_warehouse
 from orderwright.application.commands.validation import positive
 from orderwright.application.submission import parse_note
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 
@@ -31,7 +31,7 @@ class ReceiveDelivery(StockBatchCommand):
     items: Iterable[tuple[str, str, int]]
 
     def __post_init__(self) -> None:
-        keys.validate_id(self.delivery, "delivery")
+        id_encoding.validate_id(self.delivery, "delivery")
         rows = list(islice(self.items, MAX_DELIVERY_ITEMS + 1))
         if not rows:
             raise CommandRefused("the delivery has no units; list at least one SKU with a quantity")
@@ -42,7 +42,7 @@ class ReceiveDelivery(StockBatchCommand):
             match row:
                 case (str(warehouse), str(sku), quantity):
                     check_warehouse(warehouse, f"item {number}: warehouse")
-                    sku = keys.validate_id(sku, f"item {number}: sku")
+                    sku = id_encoding.validate_id(sku, f"item {number}: sku")
                     totals[warehouse, sku] += positive(quantity, f"item {number}: quantity")
                 case _:
                     raise CommandRefused("must be like ('MAIN', 'CUP', 5)", field=f"item {number}")
@@ -72,7 +72,7 @@ class ReceiveStock(StockCommand):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        keys.validate_id(self.delivery, "delivery")
+        id_encoding.validate_id(self.delivery, "delivery")
 
     def idempotency_key(self, _key: str) -> str:
         return self.delivery

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from orderwright.application.commands.appending import append
-from orderwright.application.engine.batch import TransactionalStore
+from orderwright.application.commands.event_writer import append
+from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.support.failpoints import reach

@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from orderwright.application.commands.appending import append, request_for
 from orderwright.application.commands.command import Transition
+from orderwright.application.commands.event_writer import append, request_for
 from orderwright.application.commands.stock_additions import Booking
-from orderwright.application.engine.batch import BatchProcessor, TransactionalStore
+from orderwright.application.engine.batch_processor import BatchProcessor, TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks

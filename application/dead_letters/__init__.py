@@ -3,10 +3,10 @@
 The CLI and the dashboard both use `DeadLetterManager`. `Redrive` applies one action to many dead letters.
 """
 
+from orderwright.application.dead_letters.bulk_actions import Redrive, RedriveProgress
 from orderwright.application.dead_letters.decision import Outcome
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.dead_letters.filters import parse_filter
 from orderwright.application.dead_letters.manager import DeadLetterManager
-from orderwright.application.dead_letters.redrive import Redrive, RedriveProgress
 
 __all__ = ["DeadLetterManager", "DryRunResult", "Outcome", "Redrive", "RedriveProgress", "parse_filter"]

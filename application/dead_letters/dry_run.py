@@ -10,13 +10,13 @@ from typing import Any
 
 from msgspec import structs
 
-from orderwright.application.dead_letters.message_decisions import MessageRetrier
+from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, OrderwrightError
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, StepRetried, steps
-from orderwright.domain.process.runs import Run, RunKey
+from orderwright.domain.process.jobs import Run, RunKey
 from orderwright.domain.process.steps import Context
 from orderwright.domain.values import Money
 

@@ -20,9 +20,9 @@ from unicodedata import normalize
 
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.support.time_input import parse_time
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 
 ANY = "any"
 _TERM = re.compile(r"([a-z_]+)(!=|!~|=|~)(.*)", re.DOTALL)
@@ -128,12 +128,12 @@ def _text(name: str, text: str) -> str:
 
 def _order(name: str, text: str) -> str:
     """Encode an order ID. An already encoded ID is accepted too, because it has no spaces or commas."""
-    is_encoded = "%" in text and keys.encode_id(keys.decode_id(text)) == text
-    return text if is_encoded else keys.encode_id(normalize("NFC", _text(name, text)))
+    is_encoded = "%" in text and id_encoding.encode_id(id_encoding.decode_id(text)) == text
+    return text if is_encoded else id_encoding.encode_id(normalize("NFC", _text(name, text)))
 
 
 def _order_substring(_: str, text: str) -> str:
-    return keys.encode_fragment(normalize("NFC", text))
+    return id_encoding.encode_fragment(normalize("NFC", text))
 
 
 def _verbatim(_: str, text: str) -> str:

@@ -16,12 +16,12 @@ from itertools import groupby
 from msgspec import structs
 
 from orderwright.application.commands.result import EffectChanged
-from orderwright.application.dead_letters import message_decisions, run_decisions
-from orderwright.application.dead_letters.advice import advice, history_of
+from orderwright.application.dead_letters import failed_job_actions, message_actions
 from orderwright.application.dead_letters.decision import DecisionContext, Operator, Outcome, Plan
 from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
-from orderwright.application.dead_letters.message_decisions import MessageRetrier
-from orderwright.application.engine.batch import TransactionalStore
+from orderwright.application.dead_letters.message_actions import MessageRetrier
+from orderwright.application.dead_letters.resolution_instructions import advice, history_of
+from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.engine.wakeups import SendWakeUps
@@ -39,16 +39,16 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
-from orderwright.domain.amounts import format_money
-from orderwright.domain.dead_letters import dead_letter_stream
+from orderwright.domain.dead_letter_events import dead_letter_stream
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.event import TimelineEvent
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.warehouse_selection import Warehouse
 
 MAX_ATTEMPTS = 10
 
@@ -132,7 +132,7 @@ class DeadLetterManager:
                 return Plan(rejection=_not_open_message(record))
             if record.run is None:
                 return self.messages.plan_retry(record, context, operator)
-            return run_decisions.plan_retry(record, record.run, context, self.policy, operator)
+            return failed_job_actions.plan_retry(record, record.run, context, self.policy, operator)
 
         return self._decide(ids, plan, operator)
 
@@ -142,9 +142,9 @@ class DeadLetterManager:
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.OPEN:
                 return Plan(rejection=_not_open_message(record))
-            if record.run is None or not run_decisions.order_exists(record, context):
-                return message_decisions.plan_discard(record, context, operator)
-            return run_decisions.plan_discard(record, record.run, context, self.policy, operator)
+            if record.run is None or not failed_job_actions.order_exists(record, context):
+                return message_actions.plan_discard(record, context, operator)
+            return failed_job_actions.plan_discard(record, record.run, context, self.policy, operator)
 
         return self._decide(ids, plan, operator)
 
@@ -154,9 +154,9 @@ class DeadLetterManager:
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.DISCARDED:
                 return Plan(rejection=f"it is {record.state.value}, not discarded")
-            if record.run is None or not run_decisions.order_exists(record, context):
-                return message_decisions.plan_restore(record, context, operator)
-            return run_decisions.plan_restore(record, record.run, context, self.policy, operator)
+            if record.run is None or not failed_job_actions.order_exists(record, context):
+                return message_actions.plan_restore(record, context, operator)
+            return failed_job_actions.plan_restore(record, record.run, context, self.policy, operator)
 
         return self._decide(ids, plan, operator)
 
@@ -183,7 +183,7 @@ class DeadLetterManager:
                 return Plan(rejection=str(error))
             if expect is not None and expect != _summaries(changes):
                 raise EffectChanged
-            resolution = run_decisions.plan_resolution(record, run, context, self.policy, operator, changes)
+            resolution = failed_job_actions.plan_resolution(record, run, context, self.policy, operator, changes)
             assert resolution.request is not None  # noqa: S101 - a resolution always writes events
             return replace(
                 resolution,
@@ -209,7 +209,7 @@ class DeadLetterManager:
             if current.state is not DeadLetterState.OPEN:
                 raise CommandRefused(_not_open_message(current))
             copy = decision.copy(record, body, hashlib.sha256(body).hexdigest(), note)
-            request = message_decisions.edit_request(record, copy, context, operator)
+            request = message_actions.edit_request(record, copy, context, operator)
             result = decision.append([request])[0]
             if result.outcome != "appended":
                 raise CommandRefused("another operator has just changed this dead letter; check its state")
@@ -271,7 +271,7 @@ class DeadLetterManager:
 
     def _resolution(
         self, record: DeadLetterRecord, context: DecisionContext, reference: str, *, happened: bool, taken: bool
-    ) -> tuple[RunKey, list[run_decisions.Change], dict[str, int]]:
+    ) -> tuple[RunKey, list[failed_job_actions.Change], dict[str, int]]:
         """Return the run, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
             raise CommandRefused("a message cannot be resolved; retry, edit or discard it")
@@ -336,7 +336,7 @@ class DeadLetterManager:
         return StockBook(loaded)
 
 
-def _summaries(changes: Sequence[run_decisions.Change]) -> tuple[str, ...]:
+def _summaries(changes: Sequence[failed_job_actions.Change]) -> tuple[str, ...]:
     """Omit an authorization's expiry: it depends on the clock, so no preview would stay valid."""
     return tuple(
         f"{format_money(event.amount)} {'captured' if event.taken else 'authorized'}"

@@ -6,7 +6,8 @@ A check is skipped if one that it depends on has failed, so that each cause is r
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from orderwright.application.doctor import coordination, installation, read_models
+from orderwright.application.doctor import etcd as coordination
+from orderwright.application.doctor import installation, read_models
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import OrderwrightError
 

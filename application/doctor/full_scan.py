@@ -9,7 +9,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import Difference
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import OrderwrightError, Poison
-from orderwright.domain.keys import decode_id, shell_quote_id
+from orderwright.domain.id_encoding import decode_id, shell_quote_id
 
 PAGE_SIZE = 1000
 Progress = Callable[[int, int], object]

@@ -8,7 +8,7 @@ from orderwright.application.breakers.model import State
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.diagnosis import JobDiagnosis
 from orderwright.application.settings.live import EffectiveSettings
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.control import BreakerControl

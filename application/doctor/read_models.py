@@ -7,7 +7,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.projections.read_models import ProjectionStatus, ReadModels
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 CHECK = "order rows"
 SAMPLE_EVENTS = 500

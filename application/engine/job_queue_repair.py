@@ -16,10 +16,10 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.keys import shell_quote_id
+from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.runs import DesiredRun, RunKey
+from orderwright.domain.process.jobs import DesiredRun, RunKey
 
 PAGE = 500
 TIMEOUT_S = 30.0

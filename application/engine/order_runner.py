@@ -22,7 +22,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy, StepFailed, steps
-from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, Step
 from orderwright.domain.process.steps import Context, StepResult
 
 

@@ -26,7 +26,7 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
-from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.jobs import Run, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 MAX_CRASHES = 5

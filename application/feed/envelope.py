@@ -8,7 +8,7 @@ from msgspec import Struct, to_builtins
 from msgspec.structs import fields, replace
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note, Sealed
 

@@ -19,12 +19,12 @@ from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
 from orderwright.application.support.failpoints import reach
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, IntakeClosed, Poison, StoreUnavailable
 from orderwright.domain.order import Order, OrderPlaced, PlaceOrder
 from orderwright.domain.process import OrderView, Policy, order_stream, react
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.values import Money
 
 log = structlog.get_logger()
@@ -136,7 +136,7 @@ class Intake:
         try:
             self._check_payable(Money(amount=due, currency=order.currency), order.payment.token)
         except CommandRefused:
-            if not self._store.read({order_stream(keys.encode_id(order.order_id)): NO_STREAM}):
+            if not self._store.read({order_stream(id_encoding.encode_id(order.order_id)): NO_STREAM}):
                 raise
 
     def _encrypted_events(self, batch: Sequence[OrderSubmission]) -> list[OrderPlaced]:
@@ -202,7 +202,7 @@ class Intake:
     def _outcome(
         self, order: OrderSubmission, placed: OrderPlaced, stored: Order, created: Mapping[str, Order]
     ) -> Outcome:
-        order_id = keys.decode_id(placed.order_id)
+        order_id = id_encoding.decode_id(placed.order_id)
         if placed.order_id in created and stored.placed is placed:
             return Accepted(order_id=order_id)
         stored_person = stored.placed.person if stored.placed else placed.person
@@ -245,6 +245,8 @@ def _rejection_from_error(order: OrderSubmission, error: CommandRefused | Poison
     """Build the outcome of an order that passed the schema but was rejected by the domain or the store."""
     if isinstance(error, CommandRefused):
         return _refused(order.order_id, error)
-    log.warning("an order cannot be stored", order_id=keys.encode_id(order.order_id), reason=type(error).__name__)
+    log.warning(
+        "an order cannot be stored", order_id=id_encoding.encode_id(order.order_id), reason=type(error).__name__
+    )
     reason = "cannot be stored, or cannot be compared with the existing order with this ID"
     return Refused(order_id=order.order_id, errors=(FieldError(field="order", reason=reason),))

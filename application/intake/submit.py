@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Protocol, cast
 
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
+from orderwright.application.intake.input_files import number_lines
 from orderwright.application.intake.prefetch import Prefetcher
-from orderwright.application.intake.sources import number_lines
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.support.backoff import Backoff
@@ -31,7 +31,7 @@ class Acceptor(Protocol):
 
 
 class Source(Protocol):
-    """An open file; unbuffered for pipes and terminals (see `application.intake.sources.open_source`)."""
+    """An open file; unbuffered for pipes and terminals (see `application.intake.input_files.open_source`)."""
 
     def read(self, size: int, /) -> bytes | None: ...
 

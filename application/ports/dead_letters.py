@@ -2,7 +2,7 @@
 
 A dead letter is a failed job or a rejected message. An operator's action on a job is recorded as an event of the
 order (`StepRetried`, `StepDiscarded`, `StepRestored`). A message may belong to no order, so an action on it is a
-`domain.dead_letters` event on the stream `letter-{id}`. The dead letter itself is a row (state, last error, body) that
+`domain.dead_letter_events` event on the stream `letter-{id}`. The dead letter itself is a row (state, last error, body) that
 is updated in the same transaction as the event.
 """
 
@@ -16,7 +16,7 @@ from typing import Protocol
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
-from orderwright.domain.process.runs import DeadLetter, RunKey
+from orderwright.domain.process.jobs import DeadLetter, RunKey
 
 BODY_LIMIT = MAX_BODY_BYTES
 """Maximum stored body size. Any message that a queue accepts is stored in full."""

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Literal, NamedTuple, Protocol
 
-from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.jobs import RunKey, Step
 
 PoolerStatus = Literal["none", "passed by", "in the way"]
 HTTP_API_ROLES = ("anon", "authenticated")

@@ -7,7 +7,7 @@ import msgspec
 
 from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
 
-SEALED = "sealed"
+REDACTED_PLACEHOLDER = "sealed"
 """Shown in place of personal data that the reader may not see."""
 
 

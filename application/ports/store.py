@@ -12,7 +12,7 @@ from typing import Any, Literal, Protocol
 from msgspec import Struct
 
 from orderwright.application.ports.partitions import PartitionSet
-from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
+from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
 from orderwright.domain.stock import Stock, StockEvent
 
 NO_STREAM = 0

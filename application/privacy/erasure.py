@@ -28,7 +28,7 @@ from orderwright.application.privacy.dead_letter_search import dead_letters_ment
 from orderwright.application.privacy.erasure_log import ErasureLog
 from orderwright.application.privacy.key_lookup import CustomerMatch, Keys
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention import money_owed
 
 MAX_LISTED = 5

@@ -10,7 +10,7 @@ from orderwright.application.privacy.dead_letter_search import dead_letters_ment
 from orderwright.application.privacy.erasure import Orders
 from orderwright.application.privacy.key_lookup import CustomerMatch
 from orderwright.application.queries.event_view import display_data
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 _INTERNAL_FIELDS = ("content_hash", "payment_token", "token", "customer")
 """Technical fields that mean nothing to the customer."""

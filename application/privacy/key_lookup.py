@@ -10,7 +10,7 @@ from typing import Protocol
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import EventReader
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import CustomerIdentity, KeyRow
 
 

@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 from orderwright.application.breakers.control import BreakerControl, BreakerView
 from orderwright.application.breakers.model import State
-from orderwright.application.doctor.planning import Stall
+from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.job_queue_repair import recovery_commands
 from orderwright.application.projections.read_models import AttentionRow, ProjectionStatus, ReadModels
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.formatting import format_time
-from orderwright.domain.keys import decode_id
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention import Kind
 from orderwright.domain.values import Money
 

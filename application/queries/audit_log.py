@@ -7,7 +7,7 @@ from typing import NamedTuple
 from orderwright.application.breakers.control import BreakerControl
 from orderwright.application.projections.read_models import Decision, ReadModels
 from orderwright.application.settings.editor import SettingsEditor, format_differences
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 SETTINGS_LIMIT = 50
 

@@ -9,8 +9,8 @@ from typing import Any
 import orjson
 from msgspec import to_builtins
 
-from orderwright.application.ports.encryption import SEALED, Decryptor
-from orderwright.domain.keys import decode_id
+from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note, Sealed
 
 _ID_FIELDS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
@@ -20,7 +20,7 @@ _ENCRYPTED_VALUE_FIELDS = {"owner", "text"}
 class _Redactor:
     """A `Decryptor` that reveals nothing, not even data that was stored unencrypted."""
 
-    placeholder = SEALED
+    placeholder = REDACTED_PLACEHOLDER
 
     def decrypt(self, sealed: Sealed) -> None:
         return None
@@ -29,7 +29,7 @@ class _Redactor:
         return None
 
     def decrypt_note(self, note: Note) -> str:
-        return SEALED
+        return REDACTED_PLACEHOLDER
 
 
 REDACTED: Decryptor = _Redactor()
@@ -38,7 +38,8 @@ REDACTED: Decryptor = _Redactor()
 def redacted(event: object) -> dict[str, Any]:
     """Return an event's data without personal data. Notes are hidden too, because they may name a customer."""
     return {
-        name: SEALED if name == "note" and value else value for name, value in display_data(event, REDACTED).items()
+        name: REDACTED_PLACEHOLDER if name == "note" and value else value
+        for name, value in display_data(event, REDACTED).items()
     }
 
 

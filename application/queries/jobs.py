@@ -6,9 +6,9 @@ from typing import Protocol
 from orderwright.application.engine.job_queue_repair import Progress, StuckOrder, audit
 from orderwright.application.ports.diagnosis import JobCounts, JobDiagnosis, OrderDiagnosis
 from orderwright.application.ports.store import QueryStore
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Policy
-from orderwright.domain.process.runs import RunRow
+from orderwright.domain.process.jobs import RunRow
 
 
 class _Diagnosis(JobDiagnosis, OrderDiagnosis, Protocol): ...

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from orderwright.domain.amounts import format_money as money
+from orderwright.domain.money_formatting import format_money as money
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.domain.values import Money
 

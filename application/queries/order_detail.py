@@ -6,7 +6,7 @@ from itertools import takewhile
 from typing import Any
 
 from orderwright.application.breakers.control import BreakerControl
-from orderwright.application.doctor.planning import Stall
+from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.diagnosis import JobDiagnosis
 from orderwright.application.ports.encryption import Decryptor, KeyStore
@@ -17,11 +17,11 @@ from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.history import AsOf, check_position, includes
 from orderwright.application.queries.order_status import BlockingReason, describe_status
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.formatting import format_time
-from orderwright.domain.keys import decode_id
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention import Item, order_items
-from orderwright.domain.process.runs import RunRow, Step
+from orderwright.domain.process.jobs import RunRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from orderwright.application.doctor.planning import Stall
+from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.projections.read_models import ListedOrder, OrderFilter, ReadModelRouter, ReadModels, Total
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 PAGE = 500
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
 from orderwright.application.queries.labels import SERVICES, STEPS, format_duration, spaced
-from orderwright.domain.process.runs import RunRow, Step
+from orderwright.domain.process.jobs import RunRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from orderwright.application.projections.read_models import ReadModels
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.values import Address
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, replace
 
 from orderwright.application.projections.read_models import ReadModelRouter, ReadModels, StockRow
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

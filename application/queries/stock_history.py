@@ -12,7 +12,7 @@ from orderwright.application.queries.history import (
     check_position,
     read_history,
 )
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.stock import Ledger, StockAdjusted, StockEvent, StockReceived, StockShipped
 
 if TYPE_CHECKING:

@@ -15,8 +15,8 @@ from typing import Protocol
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
 from orderwright.application.reconcile.payments import GRACE_PERIOD, ReconciliationStore
-from orderwright.domain.amounts import format_money
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import DECIDER, Authorized, Payment
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc, order_of

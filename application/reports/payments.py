@@ -14,8 +14,8 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain import payment as payments
-from orderwright.domain.amounts import major_units
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import major_units
 from orderwright.domain.payment import Payment
 
 _SOURCES: dict[type[Any], str] = {

@@ -9,7 +9,7 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import order_stream
 

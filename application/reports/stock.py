@@ -8,7 +8,7 @@ from typing import NamedTuple
 from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.queries.stock_history import MOVEMENTS, warehouse_and_sku
 from orderwright.application.reports.period import Period
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 
 class StockMovementRow(NamedTuple):

@@ -17,7 +17,7 @@ from pydantic_core import PydanticCustomError
 from orderwright.application.ports.settings_store import Revision, Value
 from orderwright.application.settings.model import ALIASES, RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 OVERRIDABLE = (

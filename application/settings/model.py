@@ -21,7 +21,7 @@ from orderwright.application.support.text_files import UnreadableTextError, read
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 PREFIX = "ORDERWRIGHT_"

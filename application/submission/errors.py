@@ -28,7 +28,7 @@ from orderwright.application.submission.schema import (
     Settled,
     ShipTo,
 )
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 
 ROOT = "order"
@@ -181,7 +181,7 @@ def _translate(error: Mapping[str, Any]) -> FieldError:
         return FieldError(field=pointer(path), reason=error["msg"])
     context = error.get("ctx", {})
     if kind in {"string_pattern_mismatch", "key"}:
-        rule = keys.ID_RULE if kind == "key" else _PATTERN_MESSAGES[context["pattern"]]
+        rule = id_encoding.ID_RULE if kind == "key" else _PATTERN_MESSAGES[context["pattern"]]
         return FieldError(field=pointer(path), reason=rule + _invisible_character(error["input"]))
     return FieldError(field=pointer(path), reason=_MESSAGES.get(kind, "is not valid").format(**context))
 

@@ -14,7 +14,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PlainValidato
 from pydantic_core import PydanticCustomError
 
 from orderwright.application.submission.timestamps import TIMESTAMP_PATTERN, parse_timestamp
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
@@ -48,7 +48,7 @@ def _validate_currency(code: str) -> str:
 
 def _validate_id(text: str) -> str:
     try:
-        return keys.validate_id(text)
+        return id_encoding.validate_id(text)
     except CommandRefused as error:
         raise PydanticCustomError("key", error.reason) from None
 
@@ -63,7 +63,7 @@ def _validate_country(code: str) -> str:
 
 Key = Annotated[
     str,
-    Field(json_schema_extra={"minLength": 1, "maxLength": keys.MAX_ID_LENGTH, "pattern": r"^\S(.*\S)?$"}),
+    Field(json_schema_extra={"minLength": 1, "maxLength": id_encoding.MAX_ID_LENGTH, "pattern": r"^\S(.*\S)?$"}),
     AfterValidator(_validate_id),
 ]
 CustomerId = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=254)]

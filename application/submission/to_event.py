@@ -16,7 +16,7 @@ from orderwright.application.ports.encryption import CustomerKey, wrap_unencrypt
 from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
 from orderwright.application.submission.timestamps import localize
 from orderwright.application.submission.totals import prorate_tax_and_discount
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Fee, OrderPlaced, SettledElsewhere
 from orderwright.domain.order.events import OptionalEmail
@@ -38,7 +38,7 @@ def content_hash(order: OrderSubmission) -> str:
 def customer_identity(order: OrderSubmission) -> CustomerIdentity:
     """Return the identity that selects the order's encryption key."""
     return CustomerIdentity(
-        customer_id=order.customer_id or "", order_id=keys.encode_id(order.order_id), email=order.email or ""
+        customer_id=order.customer_id or "", order_id=id_encoding.encode_id(order.order_id), email=order.email or ""
     )
 
 
@@ -54,7 +54,7 @@ def to_placed(
     """Build the event with encoded IDs. Encrypt personal data if a `key` is given."""
     person, digest, shares = _person(order), content_hash(order), prorate_tax_and_discount(order)
     return OrderPlaced(
-        order_id=keys.encode_id(order.order_id),
+        order_id=id_encoding.encode_id(order.order_id),
         customer=key.owner if key else person.customer_id,
         person=key.encrypt_person(person) if key else wrap_unencrypted(person),
         country=person.ship_to.country,
@@ -85,7 +85,7 @@ def to_placed(
 def _line(number: int, line: Line, share: int) -> OrderLine:
     return OrderLine(
         number=number,
-        sku=keys.encode_id(line.sku),
+        sku=id_encoding.encode_id(line.sku),
         quantity=line.quantity,
         amount=line.amount + share,
         name=line.name or "",

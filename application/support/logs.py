@@ -11,7 +11,7 @@ from typing import Any, Literal, TextIO
 
 import structlog
 
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 ALLOWED = frozenset(
     {

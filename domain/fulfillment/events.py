@@ -3,9 +3,9 @@
 from datetime import datetime
 from typing import Literal
 
-from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.formatting import format_origin, format_time, format_units
+from orderwright.domain.event_summary_formatting import format_origin, format_time, format_units
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Money, Units
 
 Fate = Literal["lost", "returned"]

@@ -6,10 +6,10 @@ from typing import Literal
 
 from msgspec import Struct
 
-from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.formatting import format_count, format_origin, format_time, format_units
-from orderwright.domain.keys import decode_id
+from orderwright.domain.event_summary_formatting import format_count, format_origin, format_time, format_units
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment.commands import (
     PromiseRefund,
     RecordBounced,

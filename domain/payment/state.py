@@ -8,8 +8,8 @@ from typing import Literal, assert_never
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import Incident
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment.events import (
     AuthorizationDeclined,
     AuthorizationExpiring,

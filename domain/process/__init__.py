@@ -13,7 +13,6 @@ from orderwright.domain.process.events import (
     StepSucceeded,
 )
 from orderwright.domain.process.manager import failures, is_stuck, react
-from orderwright.domain.process.open_operations import awaited, is_open
 from orderwright.domain.process.order_view import (
     OrderStreamEvent,
     OrderView,
@@ -27,6 +26,7 @@ from orderwright.domain.process.order_view import (
     process_stream,
     stock_stream,
 )
+from orderwright.domain.process.pending_calls import awaited, is_open
 from orderwright.domain.process.policy import Policy
 from orderwright.domain.process.scheduling import (
     AUTHORIZATION,

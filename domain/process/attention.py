@@ -8,15 +8,15 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from orderwright.domain.amounts import format_money
-from orderwright.domain.keys import shell_quote_id
+from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import outside_payments
 from orderwright.domain.process.balance import balance
+from orderwright.domain.process.capture_amounts import parcel_value, units_by_line
 from orderwright.domain.process.events import Debt
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
-from orderwright.domain.process.pricing import parcel_value, units_by_line
-from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refunded_units
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers

@@ -6,11 +6,11 @@ They are stored permanently, so a schema change needs an upcaster.
 from datetime import datetime
 from typing import Literal
 
-from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.formatting import format_count
+from orderwright.domain.event_summary_formatting import format_count
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.values import Money, Units
 
 Debt = Literal["outside", "overpayment", "external_refund"]

@@ -12,13 +12,13 @@ tracked and captured, because its authorization would expire.
 
 from msgspec.structs import replace
 
-from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.jobs import DesiredRun, RunKey
 from orderwright.domain.process.order_view import (
     LocalRunKey,
     OrderView,
 )
+from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.policy import Policy
-from orderwright.domain.process.runs import DesiredRun, RunKey
 from orderwright.domain.process.scheduling import desired_runs
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 

@@ -25,7 +25,7 @@ from orderwright.domain.process.events import (
     StepRetried,
     StepSucceeded,
 )
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 
 OrderStreamEvent = orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | ProcessEvent
 LocalRunKey = tuple[Step, int, int]

@@ -6,8 +6,8 @@ return it; an operator does. All amounts are in minor units.
 
 from collections import Counter
 
+from orderwright.domain.process.capture_amounts import gross_value, units_by_line
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
-from orderwright.domain.process.pricing import gross_value, units_by_line
 
 
 def refunded(view: OrderView) -> int:

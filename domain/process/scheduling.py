@@ -19,16 +19,16 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.balance import refunds_due
-from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.capture_amounts import parcel_value
+from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
 from orderwright.domain.process.order_view import (
     OrderView,
     fulfillment_id,
     fulfillment_number,
     payment_stream,
 )
+from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.policy import Policy
-from orderwright.domain.process.pricing import parcel_value
-from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 
 
 class Template:

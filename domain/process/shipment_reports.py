@@ -6,6 +6,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id
+from orderwright.domain.process.steps.allocation import create_parcel
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -14,7 +15,6 @@ from orderwright.domain.process.steps.context import (
     release,
 )
 from orderwright.domain.process.steps.picking import record_shipped, require_parcel, units_in
-from orderwright.domain.process.steps.planning import create_parcel
 from orderwright.domain.values import Units, subtract_units
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from orderwright.domain import payment as payments
-from orderwright.domain.amounts import format_money
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc
 from orderwright.domain.values import Money
 

@@ -14,8 +14,8 @@ from msgspec import structs
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
-from orderwright.domain.amounts import format_money
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import FulfillmentPlanned, LinesCancelled, OrderClosed
 from orderwright.domain.payment import Operation
 from orderwright.domain.process import stock_stream

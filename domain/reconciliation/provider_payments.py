@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.domain.amounts import format_money
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Payment
 from orderwright.domain.reconciliation.ledgers import Difference, format_utc
 from orderwright.domain.values import Money

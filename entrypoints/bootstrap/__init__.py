@@ -2,7 +2,7 @@
 
 CLI commands and long-running roles receive a `Runtime`, whose parts connect on first use. Entry points read through
 `runtime.queries` and administer the database through `runtime.maintenance`; `runtime.storage` is for this package only.
-`roles` builds the long-running roles. The names below are imported lazily to keep CLI start-up fast.
+`processes` builds the long-running roles. The names below are imported lazily to keep CLI start-up fast.
 """
 
 from typing import TYPE_CHECKING
@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING
 from orderwright.application.support.lazy_imports import loader
 
 if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap import roles
+    from orderwright.entrypoints.bootstrap import processes
     from orderwright.entrypoints.bootstrap.broker_admin import broker_definitions
+    from orderwright.entrypoints.bootstrap.process_config import settings_of
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
-    from orderwright.entrypoints.bootstrap.role_config import settings_of
     from orderwright.entrypoints.bootstrap.runtime import Runtime
     from orderwright.entrypoints.bootstrap.schema import Migrations, migration_sql
-    from orderwright.infrastructure.embedded.shared import stop_left_behind
+    from orderwright.infrastructure.embedded.shared_server import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.serialization.json_schemas import export_schemas
     from orderwright.infrastructure.tls_warning import is_local_host
@@ -33,7 +33,7 @@ __all__ = [
     "export_schemas",
     "is_local_host",
     "migration_sql",
-    "roles",
+    "processes",
     "service_protocol",
     "settings_of",
     "stop_left_behind",
@@ -42,7 +42,7 @@ __all__ = [
 __getattr__ = loader(
     __name__,
     {
-        "infrastructure.embedded.shared": ("stop_left_behind",),
+        "infrastructure.embedded.shared_server": ("stop_left_behind",),
         "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),
         "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
@@ -50,8 +50,8 @@ __getattr__ = loader(
         "entrypoints.bootstrap.runtime": ("Runtime",),
         "entrypoints.bootstrap.schema": ("Migrations", "migration_sql"),
         "entrypoints.bootstrap.projections": ("Projections",),
-        "entrypoints.bootstrap.role_config": ("settings_of",),
+        "entrypoints.bootstrap.process_config": ("settings_of",),
     },
-    roles="entrypoints.bootstrap.roles",
+    processes="entrypoints.bootstrap.processes",
     service_protocol="infrastructure.gateways.openapi:document",
 )

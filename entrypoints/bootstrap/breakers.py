@@ -5,17 +5,17 @@ from contextlib import ExitStack
 from datetime import datetime
 
 from orderwright.application.breakers.control import BreakerControl
-from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.application.breakers.model import BreakerStore
 from orderwright.application.breakers.rate_limiter import CallRates
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.application.settings.model import Settings
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
-from orderwright.entrypoints.bootstrap.role_config import breaker_limits, default_name
+from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
-from orderwright.infrastructure.postgres.call_rates import PostgresCallRates
 from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.rate_limit_buckets import PostgresCallRates
 
 
 class BreakerFactory:

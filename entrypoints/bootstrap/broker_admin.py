@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.text_files import read_text
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -18,7 +18,7 @@ from orderwright.infrastructure.messaging.wakeups import queue_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from orderwright.infrastructure.messaging.inspection import CheckResult
+    from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult
 
 STEP_QUEUES = [queue_of(step) for step in Step]
 MIN_PASSWORD_LENGTH = 16
@@ -61,7 +61,7 @@ class BrokerAdmin:
 
     def check(self) -> "Iterator[CheckResult]":
         """Check that the queues exist and are configured correctly."""
-        from orderwright.infrastructure.messaging.inspection import CheckResult, inspect_amqp
+        from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult, inspect_amqp
 
         broker = self._messaging.broker()
         names = [*QUEUES, DEAD_QUEUE]

@@ -13,7 +13,7 @@ from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
 from orderwright.application.ports.leases import LeaseRow, LeaseStore
 from orderwright.application.ports.settings_store import SettingsStore
 from orderwright.application.settings.model import Settings
-from orderwright.entrypoints.bootstrap.role_config import default_name
+from orderwright.entrypoints.bootstrap.process_config import default_name
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings
@@ -65,7 +65,7 @@ def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> Lea
     client = etcd(settings)
     exit_stack.callback(client.close)
     from orderwright.infrastructure.etcd.leases import EtcdLeases
-    from orderwright.infrastructure.postgres.fences import Fences
+    from orderwright.infrastructure.postgres.fencing_tokens import Fences
 
     return EtcdLeases(client, Fences(direct))
 
@@ -109,7 +109,7 @@ def epoch_status(settings: Settings, direct: str) -> EpochStatus | None:
         return None
     with closing(etcd(settings)) as client:
         from orderwright.infrastructure.etcd.health import min_next_epoch
-        from orderwright.infrastructure.postgres.fences import Fences
+        from orderwright.infrastructure.postgres.fencing_tokens import Fences
 
         fenced = Fences(
             direct

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.settings.model import Settings
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.messaging import Messaging
+from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
 from orderwright.entrypoints.bootstrap.queues import INTAKE_QUEUE, QUEUES
-from orderwright.entrypoints.bootstrap.role_config import policy, warehouses
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
@@ -24,7 +24,7 @@ def dead_letter_manager(
 ) -> "DeadLetterManager":
     """Create the manager. It connects to the broker only when it publishes."""
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.dead_letters.message_decisions import MessageRetrier
+    from orderwright.application.dead_letters.message_actions import MessageRetrier
 
     def send_wakeups(pairs: Iterable[tuple[str, str]]) -> None:
         """Connect lazily, so that read-only use needs no broker."""

@@ -4,16 +4,16 @@ from collections.abc import Callable, Iterator
 
 from orderwright.application.doctor import (
     Checks,
-    coordination,
     encryption,
+    etcd,
     full_scan,
-    guarantees,
     installation,
     job_queue,
     live_settings,
     orders,
-    planning,
+    postgres_safety,
     read_models,
+    stalled_allocation,
     webhooks,
 )
 from orderwright.application.doctor.findings import Finding
@@ -34,7 +34,7 @@ def health_checks(
     return Checks(
         verify_all=verify_all,
         services=lambda: installation.services(runtime.gateway, settings.gateway_url),
-        etcd=lambda: coordination.examine(runtime.coordination.cluster()),
+        etcd=lambda: etcd.examine(runtime.coordination.cluster()),
         database=lambda: installation.database(
             storage.diagnosis(), storage.pooler, embedded=embedded, durable_storage=settings.durable_storage
         ),
@@ -42,7 +42,7 @@ def health_checks(
         broker=lambda: installation.broker(
             runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]
         ),
-        etcd_epochs=lambda: coordination.epochs(runtime.coordination.epoch_status()),
+        etcd_epochs=lambda: etcd.epochs(runtime.coordination.epoch_status()),
         settings=lambda: live_settings.examine(runtime.live_settings, uses_etcd=settings.coordination_url is not None),
         replica=lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
         projections=lambda: installation.projections(storage.projections().status()),
@@ -52,9 +52,9 @@ def health_checks(
         job_queue=lambda: job_queue.examine(
             storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
         ),
-        planning=lambda: planning.examine(storage.diagnosis(), runtime.live_settings.current),
+        planning=lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
         encryption=lambda: _encryption(storage, embedded=embedded),
-        guarantees=lambda: guarantees.examine(storage.diagnosis(), embedded=embedded),
+        guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
         webhooks=lambda: webhooks.examine(runtime.webhooks.inbox()),
         orders=lambda: orders.examine(
             storage.store(),

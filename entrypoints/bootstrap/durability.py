@@ -5,7 +5,7 @@ from collections.abc import Mapping
 import structlog
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.postgres.diagnosis import read_server_info
+from orderwright.infrastructure.postgres.health_queries import read_server_info
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 log = structlog.get_logger()

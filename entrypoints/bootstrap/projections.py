@@ -20,8 +20,8 @@ from orderwright.infrastructure.postgres import projections
 from orderwright.infrastructure.postgres.projections.diff import TableDiff, diff
 from orderwright.infrastructure.postgres.projections.install import drop, install
 from orderwright.infrastructure.postgres.projections.models import READ_MODELS, RETIRED_NAMES, read_models
+from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
 from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume
-from orderwright.infrastructure.postgres.projections.status import wait_for_position
 from orderwright.infrastructure.postgres.projections.switch import RolledBack, rollback
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.projector.replay import Replay

@@ -9,12 +9,12 @@ from orderwright.application.settings.model import Settings
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
 from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
-from orderwright.entrypoints.bootstrap.role_config import policy
+from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.doctor.planning import Stall
+    from orderwright.application.doctor.stalled_allocation import Stall
     from orderwright.application.projections.read_models import ProjectionStatus
     from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.order_detail import OrderDetailQuery
     from orderwright.application.queries.order_list import OrderListQuery
     from orderwright.application.queries.pick_list import PickListQuery
-    from orderwright.application.queries.pipeline import PipelineQuery
+    from orderwright.application.queries.pipeline_overview import PipelineQuery
     from orderwright.application.queries.reconciliation import ReconciliationQuery
     from orderwright.application.queries.stock import StockQuery
 
@@ -107,7 +107,7 @@ class Queries:
 
     @cached_property
     def pipeline(self) -> "PipelineQuery":
-        from orderwright.application.queries.pipeline import PipelineQuery
+        from orderwright.application.queries.pipeline_overview import PipelineQuery
 
         return PipelineQuery(
             store=self._storage.store(),
@@ -162,6 +162,6 @@ class Queries:
         return self._storage.projections().status(names)
 
     def _find_stall(self) -> "Stall | None":
-        from orderwright.application.doctor.planning import find_stall
+        from orderwright.application.doctor.stalled_allocation import find_stall
 
         return find_stall(self._storage.diagnosis(), self._live.current)

@@ -9,7 +9,7 @@ from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.health import Heartbeat, NullHeartbeat
 from orderwright.domain.process import Policy
-from orderwright.entrypoints.bootstrap import role_config
+from orderwright.entrypoints.bootstrap import process_config
 from orderwright.entrypoints.bootstrap.alerts import Alerts
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
 from orderwright.entrypoints.bootstrap.broker_admin import BrokerAdmin
@@ -72,7 +72,7 @@ class Runtime:
 
     def policy(self) -> Policy:
         """Return the process manager's timeouts and business rules."""
-        return role_config.policy(self.settings)
+        return process_config.policy(self.settings)
 
     def handler(self, *, dry_run: bool = False) -> CommandHandler:
         """Create the command handler. `dry_run` skips the master key check, which stores a key on first use."""

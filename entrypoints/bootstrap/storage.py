@@ -9,13 +9,13 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from orderwright.application.ports.diagnosis import PoolerStatus
-from orderwright.application.ports.encryption import SEALED
+from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.durability import require_durability
 from orderwright.entrypoints.bootstrap.schema import Migrations
-from orderwright.infrastructure.embedded.shared import embedded_server
+from orderwright.infrastructure.embedded.shared_server import embedded_server
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
@@ -23,7 +23,7 @@ from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
 from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
-from orderwright.infrastructure.postgres.diagnosis import Diagnosis
+from orderwright.infrastructure.postgres.health_queries import Diagnosis
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, PostgresPersonKeys
 from orderwright.infrastructure.postgres.store import PostgresStore
 
@@ -123,7 +123,7 @@ class Storage:
         try:
             return self.key_store()
         except KeyAccessDenied:
-            return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), placeholder=SEALED)
+            return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), placeholder=REDACTED_PLACEHOLDER)
 
     def unchecked_key_store(self) -> EnvelopeKeyStore:
         """Return the key store without verifying the master key, for callers that may not need or have key access."""

@@ -7,7 +7,7 @@ import typer
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.roles import WithParent, serve
+from orderwright.entrypoints.cli.process_commands import WithParent, serve
 
 
 @command(app, "alerts", settings=GATEWAY_OPTIONS)
@@ -23,13 +23,13 @@ def alerts(
     """
     if once:
         return _print_summary(cli)
-    from orderwright.entrypoints.bootstrap.alert_role import alert_worker
+    from orderwright.entrypoints.bootstrap.alert_process import alert_worker
 
     return serve(cli, "watch", alert_worker, with_parent=with_parent)
 
 
 def _print_summary(cli: Cli) -> int:
-    from orderwright.entrypoints.bootstrap.alert_role import health_scanner
+    from orderwright.entrypoints.bootstrap.alert_process import health_scanner
     from orderwright.workers.alerts.daily_summary import render_daily_summary
 
     with cli.runtime() as runtime:

@@ -5,11 +5,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.actor import note as parse_note
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.change_options import DryRun, Key, checked_id, execute
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, execute
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.operator_identity import note as parse_note
 
 if TYPE_CHECKING:
     from orderwright.application.queries.attention import AttentionItem
@@ -89,7 +89,7 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
 def print_items(rows: list[dict[str, Any]]) -> None:
     """Print each item on several lines, because a table would truncate its command."""
     from orderwright.application.support.logs import printable
-    from orderwright.domain.formatting import format_time
+    from orderwright.domain.event_summary_formatting import format_time
 
     for row in rows:
         since = f"since {format_time(row['since'])}" if row.get("since") else ""

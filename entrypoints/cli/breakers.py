@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.actor import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.control import BreakerView

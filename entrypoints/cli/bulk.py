@@ -4,8 +4,8 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.cli.change_options import describe
 from orderwright.entrypoints.cli.command import Cli
-from orderwright.entrypoints.cli.execution import describe
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.progress import progress
 

@@ -11,7 +11,7 @@ import typer
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
-from orderwright.entrypoints.cli.invocation import program
+from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.web import has_web_extra
 

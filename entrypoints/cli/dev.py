@@ -9,7 +9,7 @@ import typer
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
-from orderwright.entrypoints.cli.invocation import program
+from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import Stopper, stopping
 from orderwright.entrypoints.cli.web import has_web_extra, require_web_extra
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage

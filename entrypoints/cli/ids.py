@@ -2,7 +2,7 @@
 
 from unicodedata import normalize
 
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.exit_codes import Usage
 
@@ -10,11 +10,11 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 def parse_id(text: str, name: str) -> str:
     """Validate and encode an ID. Raises `Usage`, naming the argument `name`."""
     try:
-        return keys.encode_id(keys.validate_id(text, name))
+        return id_encoding.encode_id(id_encoding.validate_id(text, name))
     except CommandRefused as error:
         raise Usage(str(error)) from None
 
 
 def encode_prefix(text: str) -> str:
     """Encode the start of an ID for a prefix search."""
-    return keys.encode_id(normalize("NFC", text[: keys.MAX_ID_LENGTH]))
+    return id_encoding.encode_id(normalize("NFC", text[: id_encoding.MAX_ID_LENGTH]))

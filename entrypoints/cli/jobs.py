@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.ids import parse_id
 from orderwright.entrypoints.cli.progress import progress
 
 if TYPE_CHECKING:
-    from orderwright.domain.process.runs import RunRow
+    from orderwright.domain.process.jobs import RunRow
 
 app = group("jobs", "Inspect, audit and rebuild the job queue.")
 

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.domain.keys import decode_id, encode_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
-from orderwright.domain.process.runs import RunKey
-from orderwright.entrypoints.cli.actor import current_actor
-from orderwright.entrypoints.cli.actor import note as parse_note
+from orderwright.domain.process.jobs import RunKey
 from orderwright.entrypoints.cli.bulk import execute_rows
+from orderwright.entrypoints.cli.change_options import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.execution import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId, app
 
 if TYPE_CHECKING:

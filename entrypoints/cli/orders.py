@@ -8,7 +8,7 @@ import typer
 from msgspec import structs
 
 from orderwright.application.queries.labels import format_money
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.attention import item_row, print_items

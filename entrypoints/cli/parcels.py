@@ -5,10 +5,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.change_options import DryRun, Key, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, execute, parse_lines, report
+from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.orders import OrderId
 
 if TYPE_CHECKING:

@@ -5,13 +5,13 @@ from typing import Annotated
 import typer
 
 from orderwright.domain.payment.events import RefundReason
-from orderwright.entrypoints.cli.actor import current_actor
-from orderwright.entrypoints.cli.actor import note as parse_note
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.change_options import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.execution import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId
 
 app = group("payments", "Refund customers and sync payments with the provider.")

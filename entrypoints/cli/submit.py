@@ -55,7 +55,7 @@ def submit(
     from orderwright.application.intake.parallel import submit_parallel
     from orderwright.application.intake.submit import SubmitSettings, submit_lines
     from orderwright.application.intake.submit_report import exit_code
-    from orderwright.entrypoints.bootstrap import roles
+    from orderwright.entrypoints.bootstrap import processes
 
     _check_encoding(encoding)
     settings = SubmitSettings(batch=batch, rate=rate, encoding=encoding)
@@ -67,7 +67,7 @@ def submit(
     ):
         tune_gc()
         pool = stack.enter_context(_process_pool(cli, settings)) if _is_large(source) and rate is None else None
-        intake = roles.intake(runtime, actor="cli")
+        intake = processes.intake(runtime, actor="cli")
         stop = threading.Event()
         with stopping() as stopper, _progress(source) as show:
             stopper.on_stop(stop.set)
@@ -88,12 +88,12 @@ def _is_large(source: "FileIO") -> bool:
 
 def _process_pool(cli: Cli, settings: "SubmitSettings") -> "AbstractContextManager[ProcessPool | None]":
     from orderwright.application.intake.parallel import ProcessPool, process_count
-    from orderwright.entrypoints.bootstrap import Runtime, roles
+    from orderwright.entrypoints.bootstrap import Runtime, processes
 
     @contextmanager
     def intake(before_storing: Callable[[], None]) -> "Iterator[Intake]":
         with Runtime(cli.settings) as runtime:
-            yield roles.intake(runtime, actor="cli", before_storing=before_storing)
+            yield processes.intake(runtime, actor="cli", before_storing=before_storing)
 
     if count := process_count():
         with suppress(OSError):
@@ -110,7 +110,7 @@ def _check_encoding(name: str | None) -> None:
 
 @contextmanager
 def _open_source(name: str) -> "Iterator[FileIO]":
-    from orderwright.application.intake.sources import UnreadableSourceError, open_source
+    from orderwright.application.intake.input_files import UnreadableSourceError, open_source
 
     if name == "-" and fcntl.fcntl(0, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:  # see `entrypoints.cli`
         raise Usage("standard input is closed; specify a file")

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.web.dashboard.roles import Role
 
 if TYPE_CHECKING:

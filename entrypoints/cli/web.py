@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.roles import WORKER_OPTIONS, Role, WithParent, serve
+from orderwright.entrypoints.cli.process_commands import WORKER_OPTIONS, Role, WithParent, serve
 
 if TYPE_CHECKING:
     from orderwright.application.support.health import HeartbeatPort
@@ -38,8 +38,8 @@ def web(
     """Serve the endpoints for incoming webhooks, the admin dashboard, or both."""
     require_web_extra()
     from orderwright.entrypoints.web.dashboard.auth import is_loopback
-    from orderwright.entrypoints.web.role import MOUNT_FACTORIES, web_role
     from orderwright.entrypoints.web.server import Address
+    from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, web_role
 
     available = {canonical_name(name): name for name in MOUNT_FACTORIES}
     requested = dict.fromkeys(canonical_name(name.strip()) for name in components.split(",") if name.strip())

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 from uuid import uuid4
 
 from orderwright.application.intake.accept import Outcome
-from orderwright.application.intake.outcomes import decode_outcome
+from orderwright.application.intake.reply_codec import decode_outcome
 from orderwright.application.ports.messaging import (
     INTAKE_QUEUE,
     TEMPORARY_REPLY_PREFIX,

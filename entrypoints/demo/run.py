@@ -13,7 +13,7 @@ import orjson
 
 from orderwright.application.intake.submit import SubmitSettings, submit_lines
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable, Unavailable
-from orderwright.entrypoints.bootstrap import Runtime, roles, settings_of
+from orderwright.entrypoints.bootstrap import Runtime, processes, settings_of
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
@@ -132,7 +132,7 @@ class DemoRun:
 
         report = submit_lines(
             iter(self._lines),
-            roles.intake(runtime, "demo"),
+            processes.intake(runtime, "demo"),
             SubmitSettings(rate=self._options.rate, batch=50),
             on_progress=lambda report: cancel_submitted(report.read),
         )

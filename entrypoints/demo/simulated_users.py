@@ -8,7 +8,7 @@ from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.entrypoints.bootstrap import Runtime

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.embedded.account import Account
+from orderwright.infrastructure.embedded.os_account import Account
 from orderwright.infrastructure.embedded.processes import Process, find_process
 from orderwright.infrastructure.embedded.waiting import wait_until
 

@@ -23,7 +23,6 @@ from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.embedded.account import Account, choose_account
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.launch import (
     SUPERUSER,
@@ -34,6 +33,7 @@ from orderwright.infrastructure.embedded.launch import (
     stop_server,
 )
 from orderwright.infrastructure.embedded.layout import Layout
+from orderwright.infrastructure.embedded.os_account import Account, choose_account
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster
 from orderwright.infrastructure.embedded.processes import find_process
 from orderwright.infrastructure.embedded.waiting import wait_until

@@ -46,9 +46,9 @@ from orderwright.infrastructure.etcd.json_encoding import (
     read,
     unchanged,
 )
-from orderwright.infrastructure.postgres import fences
+from orderwright.infrastructure.postgres import fencing_tokens
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.fences import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import Fences
 
 RELEASE_TIMEOUT_S = 2.0
 BATCH_SIZE = 64  # etcd allows at most 128 operations per transaction
@@ -149,7 +149,7 @@ class EtcdLeases:
         key = self._grants.get(grant)
         if key is None or grant.holder not in self._owners or self._clock() >= key.until:
             raise LeaseLost(grant.name, grant.epoch)
-        fences.guard(transaction, grant, key.time)
+        fencing_tokens.guard(transaction, grant, key.time)
 
     def release(self, grant: Grant) -> bool:
         """Release a lease and return whether it was still held."""

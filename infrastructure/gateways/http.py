@@ -8,12 +8,12 @@ retry: the job queue is the only retry layer.
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from orderwright.domain import keys, outside
+from orderwright.domain import id_encoding, outside
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import protocol, requests
-from orderwright.infrastructure.gateways.classify import has_error_code, parse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
@@ -23,7 +23,7 @@ class HttpRiskAssessor:
 
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         body = requests.Assess(
-            order_id=keys.decode_id(request.order_id),
+            order_id=id_encoding.decode_id(request.order_id),
             customer_id=require_decrypted(request.person).customer_id,
             amount=request.total.amount,
             currency=request.total.currency,
@@ -40,7 +40,7 @@ class HttpPaymentGateway:
         self, request: outside.AuthorizePayment
     ) -> outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined | outside.Pending:
         body = requests.Authorize(
-            order_id=keys.decode_id(request.order_id),
+            order_id=id_encoding.decode_id(request.order_id),
             amount=request.amount.amount,
             currency=request.amount.currency,
             token=request.token,
@@ -85,7 +85,7 @@ class HttpCarrier:
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
         body = requests.BuyLabel(
-            fulfillment_id=keys.decode_id(request.fulfillment_id),
+            fulfillment_id=id_encoding.decode_id(request.fulfillment_id),
             warehouse=request.warehouse,
             ship_to=_ship_to(require_decrypted(request.person).ship_to),
             units=request.units,
@@ -121,11 +121,11 @@ class HttpWarehouse:
         self, request: outside.PickParcel
     ) -> outside.PickAccepted | outside.PickShort | outside.Refused | outside.Pending:
         body = requests.Pick(
-            fulfillment_id=keys.decode_id(request.fulfillment_id),
+            fulfillment_id=id_encoding.decode_id(request.fulfillment_id),
             warehouse=request.warehouse,
             ship_to=_ship_to(require_decrypted(request.person).ship_to),
             units=[
-                requests.PickUnits(line=item.line, sku=keys.decode_id(item.sku), quantity=item.quantity)
+                requests.PickUnits(line=item.line, sku=id_encoding.decode_id(item.sku), quantity=item.quantity)
                 for item in request.units
             ],
             service=request.service,
@@ -154,7 +154,7 @@ class HttpNotifier:
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
         """Send a notification. Omit `carrier`, as the first release did, so a retry after an upgrade is identical."""
         body = requests.Notify(
-            order_id=keys.decode_id(request.order_id),
+            order_id=id_encoding.decode_id(request.order_id),
             customer_id=require_decrypted(request.person).customer_id,
             template=request.template,
             facts={name: text for name, text in request.facts if name != "carrier"},

@@ -9,8 +9,8 @@ import orjson
 from pydantic import TypeAdapter
 
 from orderwright.infrastructure.gateways import requests, responses
-from orderwright.infrastructure.gateways.classify import parse, parse_status_lookup
 from orderwright.infrastructure.gateways.connection import HttpResponse
+from orderwright.infrastructure.gateways.response_classification import parse, parse_status_lookup
 
 B = TypeVar("B")
 M = TypeVar("M")

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, TypeAdapter
 
-from orderwright.domain import keys, outside
+from orderwright.domain import id_encoding, outside
 from orderwright.domain.payment import Operation
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
 from orderwright.domain.values import Money, Units
@@ -196,7 +196,7 @@ class MissingUnits(_Response):
     quantity: Annotated[int, Field(gt=0, le=10**9)]
 
     def to_domain(self) -> Units:
-        return Units(line=self.line, sku=keys.encode_id(self.sku), quantity=self.quantity)
+        return Units(line=self.line, sku=id_encoding.encode_id(self.sku), quantity=self.quantity)
 
 
 class _Short(_Response):

@@ -22,7 +22,7 @@ from orderwright.infrastructure.messaging.node_selection import connection_order
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.tls import explain_tls_error, tls_options
 from orderwright.infrastructure.messaging.topology import queue_arguments
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 
 class Channel(pyamqp.Channel):

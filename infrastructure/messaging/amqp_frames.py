@@ -8,7 +8,7 @@ body has arrived, so py-amqp completes the message at the correct frame.
 import amqp
 from amqp import method_framing
 
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 HEADER_FRAME, BODY_FRAME = 2, 3
 MAX_BODY_BYTES = 4_194_304

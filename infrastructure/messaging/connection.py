@@ -15,7 +15,7 @@ from kombu.message import Message
 from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 SEND_PAUSES_S = (0.0, 0.1, 0.4)  # no jitter: a queue that is being created needs the full delay
 

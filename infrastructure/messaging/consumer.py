@@ -11,7 +11,7 @@ from time import monotonic
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
-from orderwright.application.support.waker import Waker
+from orderwright.application.support.self_pipe import Waker
 from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
 from orderwright.infrastructure.messaging.hardening import Check

@@ -10,7 +10,7 @@ from kombu.message import Message
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.pgmq_transport import Transport
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 from orderwright.infrastructure.messaging.virtual_transport import VirtualConnection
 
 VALID_QUEUE_NAME = r"[A-Za-z0-9_]{1,47}"

@@ -24,7 +24,7 @@ from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.messaging.hardening import MALFORMED
 from orderwright.infrastructure.messaging.pgmq_database import SingleConnectionPool
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 from orderwright.infrastructure.messaging.virtual_transport import NonBlockingTransport
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"

@@ -7,7 +7,7 @@ import ssl
 from urllib.parse import urlsplit
 
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 
 class TlsHandshakeError(ConnectionError):

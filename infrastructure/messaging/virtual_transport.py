@@ -6,7 +6,7 @@ from queue import Empty
 from kombu.transport import virtual
 
 from orderwright.infrastructure.messaging.connection import BrokerConnection
-from orderwright.infrastructure.messaging.untyped import Untyped
+from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 
 class NonBlockingTransport(virtual.Transport):

@@ -7,7 +7,7 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
 
 from orderwright.application.ports.messaging import WakeUpBatch
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import UndecodableMessage
 
 MAX_ORDERS = 1_000
@@ -15,7 +15,7 @@ MAX_BYTES = 262_144
 DEFAULT_ORDERS = 200
 
 OrderId = Annotated[
-    str, StringConstraints(pattern=r"^[A-Za-z0-9%][A-Za-z0-9%._-]*\z", max_length=keys.MAX_ENCODED_ID_LENGTH)
+    str, StringConstraints(pattern=r"^[A-Za-z0-9%][A-Za-z0-9%._-]*\z", max_length=id_encoding.MAX_ENCODED_ID_LENGTH)
 ]
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z_]{0,31}\z")]
 

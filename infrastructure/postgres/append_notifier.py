@@ -16,7 +16,7 @@ import psycopg
 import structlog
 
 from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.waker import Waker
+from orderwright.application.support.self_pipe import Waker
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres_failover import is_stale_primary

@@ -8,7 +8,7 @@ from datetime import datetime
 
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
 from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
-from orderwright.infrastructure.postgres.diagnosis import OPEN_STAGES
+from orderwright.infrastructure.postgres.health_queries import OPEN_STAGES
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("alerts")

@@ -27,10 +27,10 @@ from orderwright.application.ports.dead_letters import (
     RejectedMessage,
     Resolution,
 )
-from orderwright.application.ports.encryption import SEALED
+from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
-from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.infrastructure.encryption.key_store import ERASED, EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection
@@ -328,7 +328,7 @@ def _decrypt_note(reason: str | None, owner: str | None, keys: Keys | None) -> s
     if reason is None or owner is None:
         return reason
     if keys is None:
-        return SEALED
+        return REDACTED_PLACEHOLDER
     key = keys.get(owner)
     return ERASED if key is None else key.decrypt(Sealed(owner=owner, text=reason)).decode()
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from orderwright.application.ports.partitions import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
+from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load

@@ -19,7 +19,7 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.pq import TransactionStatus
 
 from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
-from orderwright.application.support.waker import Waker
+from orderwright.application.support.self_pipe import Waker
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import wait_for_notification
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout

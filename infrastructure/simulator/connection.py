@@ -15,7 +15,7 @@ from zlib import crc32
 
 import httptools
 
-from orderwright.infrastructure.simulator.calls import Reply, error_reply
+from orderwright.infrastructure.simulator.call_types import Reply, error_reply
 from orderwright.infrastructure.simulator.router import Request
 
 MAX_HEADER_BYTES = 16_384

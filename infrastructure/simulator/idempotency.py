@@ -9,7 +9,7 @@ To imitate a slow operation, the simulator stores the result immediately but res
 from typing import NamedTuple
 
 from orderwright.infrastructure.simulator.behavior import Behavior
-from orderwright.infrastructure.simulator.calls import Mutation, StatusLookup
+from orderwright.infrastructure.simulator.call_types import Mutation, StatusLookup
 from orderwright.infrastructure.simulator.ledger import Ledger, Row
 
 

@@ -18,7 +18,7 @@ import structlog
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
 from orderwright.infrastructure.simulator.behavior import Behavior
-from orderwright.infrastructure.simulator.calls import Call, Reply
+from orderwright.infrastructure.simulator.call_types import Call, Reply
 from orderwright.infrastructure.simulator.connection import Connection
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.router import Request, Router

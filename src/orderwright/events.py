@@ -1,7 +1,7 @@
 """All event types, the types of their fields, and the `Envelope` that delivers an event to a handler."""
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.domain.dead_letters import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried
+from orderwright.domain.dead_letter_events import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried
 from orderwright.domain.event import Event
 from orderwright.domain.fulfillment.events import (
     CallNotDone,
@@ -96,7 +96,7 @@ from orderwright.domain.process.events import (
     StepRetried,
     StepSucceeded,
 )
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.stock import (
     AllocationReleased,
     BackorderWithdrawn,

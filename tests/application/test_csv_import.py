@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from orderwright.application.csv_import import StockTable, parse_units, read_cancellations
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 
 HEADER = "warehouse,sku,quantity"
 ROWS = st.lists(

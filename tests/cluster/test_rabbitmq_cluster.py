@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from orderwright.infrastructure.messaging.broker import Broker, connect
-from orderwright.infrastructure.messaging.inspection import inspect_amqp
+from orderwright.infrastructure.messaging.rabbitmq_health import inspect_amqp
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.chaos.deployment import NO_MANUAL_REVIEW, DeploymentConfig, start_deployment
 from tests.chaos.load import Submission, make_orders

@@ -10,11 +10,11 @@ from threading import Barrier
 
 import pytest
 
-from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, Permit, State
 from orderwright.application.breakers.outliers import FailingOrder
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.application.breakers.state_machine import apply
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 OPENED = Changed(before=State.CLOSED, after=State.OPEN, why="20 of the last 20 calls failed")

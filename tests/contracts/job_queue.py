@@ -11,7 +11,7 @@ import pytest
 
 from orderwright.application.ports.partitions import PartitionSet, partition_of
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, Step
 from tests.contracts.store_helpers import (
     HOUR,
     Advance,

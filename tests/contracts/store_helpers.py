@@ -22,7 +22,7 @@ from orderwright.application.ports.store import (
     Transaction,
 )
 from orderwright.domain.order import HoldPlaced, HoldReason
-from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
+from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 HOUR = timedelta(hours=1)

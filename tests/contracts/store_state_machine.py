@@ -23,7 +23,7 @@ from hypothesis.stateful import (
 
 from orderwright.application.ports.store import AppendRequest, LeaseOwner, RunDisposition
 from orderwright.domain.process import order_stream, payment_stream, stock_stream
-from orderwright.domain.process.runs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
 from tests.contracts.store_helpers import HOUR, Advance, Store, meta, text_event
 from tests.contracts.store_model import StoreModel
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from orderwright.domain import outside
 from orderwright.domain.values import Money, Units
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.simulator.calls import Call, Mutation
+from orderwright.infrastructure.simulator.call_types import Call, Mutation
 from tests.support.service_faults import authorize_and_capture
 
 KEY_WINDOW = timedelta(hours=24)

@@ -19,7 +19,7 @@ from orderwright.entrypoints.bootstrap.broker_admin import STEP_QUEUES, read_pas
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import accept_all
-from orderwright.infrastructure.messaging.inspection import CheckResult
+from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import role_permissions
 from tests.contracts.inbox import TIMEOUT_S, Inbox

@@ -11,7 +11,7 @@ from orderwright import commands as c
 from orderwright.application.settings.model import load
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.cli.actor import current_actor
+from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from tests.entrypoints.web.dashboard.browser import Browser

@@ -8,7 +8,7 @@ from itertools import count
 from orderwright.application.ports.dead_letters import dead_letter
 from orderwright.application.ports.partitions import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
+from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.job_table import JobTable
 from tests.memory.undo_log import UndoLog

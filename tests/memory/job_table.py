@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from orderwright.application.ports.partitions import PartitionSet, partition_of
 from orderwright.application.ports.store import AppendRequest, LeaseOwner, RunDisposition
-from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step
+from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, RunRow, Step
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.undo_log import UndoLog
 

@@ -17,7 +17,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M1", "wake-ups are acknowledged before the claim", "killed_after_wake_up", "K8 K18 K34 K35"),
         Edit(
-            "workers/step_worker/claims.py",
+            "workers/step_worker/job_claiming.py",
             "        self._pending.append((self._deps.clock(), wakeup))",
             "        self._pending.append((self._deps.clock(), wakeup))\n        wakeup.ack()",
         ),
@@ -25,7 +25,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M2", "the idempotency key changes with every attempt", "flaky_services", "K10 K11"),
         Edit(
-            "workers/step_worker/calls.py",
+            "workers/step_worker/service_calls.py",
             "                call.request,",
             "                __import__('msgspec').structs.replace(call.request,"
             " key=f'{call.request.key}:{call.run.attempts}')"
@@ -109,7 +109,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M12", "a cancellation does not release its allocation", "cancelled", "K13 K14"),
         Edit(
-            "domain/process/steps/termination.py",
+            "domain/process/steps/cancel_and_close.py",
             "                changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))",
             "                pass",
         ),
@@ -153,12 +153,12 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M16", "circuit breaker state is not shared between processes", "outage", "K25"),
         Edit(
-            "application/breakers/fleet.py",
+            "application/breakers/shared_breakers.py",
             "            self._sync_with_store()\n",
             "            self._sync_with_store() if self._time[0] == NEVER else None\n",
         ),
         Edit(
-            "application/breakers/fleet.py",
+            "application/breakers/shared_breakers.py",
             "not self._store.compare_and_set(after, changes, process=self._process):",
             "self._store.compare_and_set(after, changes, process=self._process) is None:",
         ),

@@ -19,7 +19,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, Policy, attention, extend
 from orderwright.domain.values import OrderLine
-from orderwright.infrastructure.gateways.inprocess.stateless import StatelessServices
+from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
 from orderwright.workers.webhooks.catch_up import catch_up

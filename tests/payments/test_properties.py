@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands import payments as commands
-from orderwright.domain.process import attention, payment_sync, pricing
+from orderwright.domain.process import attention, capture_amounts, payment_sync
 from orderwright.domain.process.steps import sync
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.payments.histories import generate, shrink, violation
@@ -48,7 +48,7 @@ BUGS = {
     "no sync after a wait": (201, "release", sync, "_has_waited", returns(False)),
     "no hold after a loss": (13, "release", payment_sync, "_holds", returns(())),
     "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
-    "external captures pay for nothing": (24, "overcharge", pricing, "unused_credit", returns(0)),
+    "external captures pay for nothing": (24, "overcharge", capture_amounts, "unused_credit", returns(0)),
     "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
     "refunds never fail": (68, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),

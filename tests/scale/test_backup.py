@@ -13,9 +13,9 @@ from random import Random
 import psycopg
 import pytest
 
-from orderwright.domain.process.runs import Step
-from orderwright.infrastructure.embedded.account import choose_account
+from orderwright.domain.process.jobs import Step
 from orderwright.infrastructure.embedded.binaries import find_binaries
+from orderwright.infrastructure.embedded.os_account import choose_account
 from orderwright.infrastructure.messaging.broker import connect as connect_broker
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeups import WakeUps

@@ -15,7 +15,7 @@ from examples.daily_revenue import DailyRevenue
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.postgres import grants, migrate
-from orderwright.infrastructure.postgres.diagnosis import Diagnosis
+from orderwright.infrastructure.postgres.health_queries import Diagnosis
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.switch import rollback

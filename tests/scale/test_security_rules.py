@@ -8,7 +8,7 @@ import pytest
 
 from orderwright.application.submission import errors, parse, schema
 from orderwright.application.support import json_documents, secret_files, text_files
-from orderwright.infrastructure.gateways import classify, connection
+from orderwright.infrastructure.gateways import connection, response_classification
 from orderwright.infrastructure.messaging import wakeup_codec
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.e2e.program import Program
@@ -45,7 +45,7 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
         ("Wake-up message", [wakeup_codec.MAX_BYTES, wakeup_codec.MAX_ORDERS]),
         ("Broker message", [BrokerSettings(url="memory://").body_limit]),
         ("Gateway response", [connection.MAX_HEADER_BYTES, connection.MAX_BODY_BYTES]),
-        ("Gateway `Retry-After`", [int(classify.MAX_RETRY_AFTER_S)]),
+        ("Gateway `Retry-After`", [int(response_classification.MAX_RETRY_AFTER_S)]),
         ("Secret file", [secret_files.MAX_SECRET_BYTES]),
         ("Order or stock file", [json_documents.MAX_LINE_BYTES]),
         ("CSV line", [text_files.MAX_LINE_LENGTH]),

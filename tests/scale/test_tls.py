@@ -12,8 +12,8 @@ from structlog.testing import capture_logs
 from orderwright.application.support.secret_files import FileText
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure import tls_warning
-from orderwright.infrastructure.embedded.account import choose_account
 from orderwright.infrastructure.embedded.binaries import Binaries, inspect
+from orderwright.infrastructure.embedded.os_account import choose_account
 from orderwright.infrastructure.postgres.database import Database, connect, validate_dsn
 from tests.faults.postgres import Cluster
 from tests.servers.certificates import Certificates, find_openssl

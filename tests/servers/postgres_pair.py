@@ -21,8 +21,8 @@ from typing import Final, Self
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.infrastructure.embedded.account import choose_account
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
+from orderwright.infrastructure.embedded.os_account import choose_account
 from tests.faults.postgres import Cluster
 from tests.servers.ports import reserve_port
 from tests.waiting import await_that

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.runs import Run
+from orderwright.domain.process.jobs import Run
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.workers.step_worker.calls import CallDispatcher
+from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory.breakers import MemoryBreakers
 from tests.simulation.database import Connection, Killed
 

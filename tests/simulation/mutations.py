@@ -7,12 +7,12 @@ from typing import Any, Literal
 
 from msgspec import structs
 
-from orderwright.application.breakers.fleet import FleetBreakers
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import manager, scheduling
-from orderwright.domain.process.runs import DesiredRun, Step
+from orderwright.domain.process.jobs import DesiredRun, Step
 from orderwright.infrastructure.gateways.router import GatewayRouter
-from orderwright.workers.step_worker.calls import CallDispatcher
+from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory import store
 from tests.memory.append_results import StoreLookups
 from tests.memory.event_log import EventLog

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.decision import Operator
-from orderwright.application.dead_letters.message_decisions import MessageRetrier
+from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain.errors import KeyExpired
-from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from tests.memory.dead_letters import MemoryDeadLetters

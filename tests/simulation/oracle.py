@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
-from orderwright.domain.process.runs import Run, RunKey
+from orderwright.domain.process.jobs import Run, RunKey
 from tests.simulation import order_model, stock_model
 from tests.simulation.database import Database
 from tests.simulation.order_model import InvariantViolation, Order

@@ -9,12 +9,12 @@ from datetime import timedelta
 from random import Random
 from typing import TYPE_CHECKING
 
-from orderwright.application.breakers.fleet import FleetBreakers
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.application.engine.wakeups import best_effort
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.runs import Run
+from orderwright.domain.process.jobs import Run
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.dependencies import Dependencies

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from orderwright.domain.outside import MUST_ACT
 from orderwright.infrastructure.simulator import carrier, payments, warehouse
 from orderwright.infrastructure.simulator import request_bodies as bodies
-from orderwright.infrastructure.simulator.calls import Call, StatusLookup
+from orderwright.infrastructure.simulator.call_types import Call, StatusLookup
 from orderwright.infrastructure.simulator.request_context import (
     OperationResult,
     RequestContext,

@@ -8,8 +8,8 @@ from typing import Any, TypeVar
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import RunRow, Step
+from orderwright.domain.process.jobs import RunRow, Step
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys

@@ -5,7 +5,7 @@ from typing import NoReturn
 
 from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.simulator import payments
-from orderwright.infrastructure.simulator.calls import Call
+from orderwright.infrastructure.simulator.call_types import Call
 from orderwright.infrastructure.simulator.request_bodies import Authorization, Capture
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
 

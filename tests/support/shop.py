@@ -17,19 +17,19 @@ from msgspec.structs import replace
 from orderwright.application.breakers.interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.engine.batch import BatchProcessor
+from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
 from orderwright.application.support.health import HeartbeatPort
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import RunRow
+from orderwright.domain.process.jobs import RunRow
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore

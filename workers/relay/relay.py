@@ -2,7 +2,7 @@
 
 The relay sends wake-ups (broker messages that signal ready jobs) for due, unclaimed jobs: retries, timers, and jobs
 whose first wake-up was lost in a crash or with the broker's data. Any number of relays can run. They partition the jobs
-by order ID hash, and one of them recovers orphaned jobs (see `workers/relay/assignment.py`).
+by order ID hash, and one of them recovers orphaned jobs (see `workers/relay/partition_assignment.py`).
 
 A step is skipped while its broker queue has a backlog, because more wake-ups would only accumulate. It is also skipped
 while it is paused or its circuit breaker is not closed. Other steps are unaffected.
@@ -28,8 +28,8 @@ from orderwright.application.support.failpoints import reach
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
-from orderwright.domain.process.runs import Step
-from orderwright.workers.relay.assignment import Assignment, full_assignment
+from orderwright.domain.process.jobs import Step
+from orderwright.workers.relay.partition_assignment import Assignment, full_assignment
 
 log = structlog.get_logger()
 

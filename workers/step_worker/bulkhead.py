@@ -6,15 +6,15 @@ reserved for idle services.
 """
 
 from orderwright.application.engine.order_runner import Inputs
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.workers.step_worker.in_flight import InFlightRuns
+from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 
 
 class Bulkhead:
     """Snapshot of a worker's free slots. The runs in `inputs` are about to finish, so their slots count as free."""
 
-    def __init__(self, runs: InFlightRuns, capacity: int, inputs: dict[str, Inputs] | None = None) -> None:
+    def __init__(self, runs: ClaimedJobs, capacity: int, inputs: dict[str, Inputs] | None = None) -> None:
         finishing = [run.key.step for order_inputs in inputs.values() for run in order_inputs.runs()] if inputs else ()
         self._runs_by_service = dict(runs.runs_by_service)  # cheaper than a Counter; copied several times per iteration
         for dependency in filter(None, map(DEPENDENCY.get, finishing)):

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from orderwright.application.breakers.interfaces import Breakers, Grants
-from orderwright.application.engine.batch import TransactionalStore
+from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.store import JobQueue
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.outside import Request
-from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.jobs import RunKey
 from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource

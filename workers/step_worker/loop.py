@@ -17,21 +17,21 @@ from collections.abc import Iterable, Iterator
 
 import structlog
 
-from orderwright.application.engine.batch import BatchProcessor
+from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions
 from orderwright.application.engine.retry import RetryDecider, is_unexpected
 from orderwright.application.ports.store import AppendResult
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.workers.step_worker.claims import Claims
+from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
-from orderwright.workers.step_worker.in_flight import InFlightRuns
+from orderwright.workers.step_worker.job_claiming import Claims
 from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, WakeUp
-from orderwright.workers.step_worker.quarantine import crashes_on_load, quarantine_request
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
+from orderwright.workers.step_worker.unloadable_orders import crashes_on_load, quarantine_request
 
 log = structlog.get_logger()
 
@@ -46,7 +46,7 @@ class WorkerLoop:
     def __init__(self, deps: Dependencies, settings: WorkerSettings) -> None:
         self.settings = settings
         self.counters = Counters()
-        self.in_flight = InFlightRuns()
+        self.in_flight = ClaimedJobs()
         self.batch = BatchProcessor(deps.store, settings.policy, settings.warehouses)
         self._deps = deps
         self._lease = deps.lease

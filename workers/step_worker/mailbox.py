@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from queue import Empty, SimpleQueue
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.runs import Run
+from orderwright.domain.process.jobs import Run
 
 
 @dataclass(frozen=True, slots=True)

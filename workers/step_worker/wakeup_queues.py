@@ -8,7 +8,7 @@ and claims no jobs of a paused step.
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 
 
 class WakeUpSource(Protocol):

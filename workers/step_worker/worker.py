@@ -22,12 +22,12 @@ from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
-from orderwright.workers.step_worker.calls import CallDispatcher, ExternalServices
-from orderwright.workers.step_worker.claims import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
+from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox
+from orderwright.workers.step_worker.service_calls import CallDispatcher, ExternalServices
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource
 

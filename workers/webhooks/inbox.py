@@ -18,8 +18,8 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.webhooks import SERVICES, WebhookEvent
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
-from orderwright.domain.keys import decode_id
-from orderwright.domain.process.runs import Step
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY, is_payment
 
 log = structlog.get_logger()

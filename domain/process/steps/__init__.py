@@ -13,10 +13,9 @@ from datetime import datetime, timedelta
 
 from orderwright.domain import outside
 from orderwright.domain.payment import RecordUnknown
-from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -30,6 +29,7 @@ from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 from orderwright.domain.process.steps.parcels import tracking_interval
 from orderwright.domain.process.steps.sync import sync_first
+from orderwright.domain.process.warehouse_selection import Warehouse
 
 __all__ = [
     "Changes",

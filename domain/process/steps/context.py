@@ -16,6 +16,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import (
     OrderStreamEvent,
     OrderView,
@@ -25,8 +26,7 @@ from orderwright.domain.process.order_view import (
     stock_stream,
 )
 from orderwright.domain.process.policy import Policy
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import Units
 
 StreamEvent = OrderStreamEvent | stocks.StockEvent

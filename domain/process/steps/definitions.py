@@ -4,21 +4,21 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orderwright.domain.outside import Answer
+from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import RunKey, Step
 from orderwright.domain.process.steps import (
+    allocation,
+    cancel_and_close,
     manual_responses,
     notifications,
     parcels,
     payments,
     picking,
-    planning,
     refunds,
     sync,
-    termination,
 )
 from orderwright.domain.process.steps.context import Context, StepResult, parcel_stock
+from orderwright.domain.process.warehouse_selection import Warehouse
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,8 +77,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     ),
     Step.ALLOCATE: StepDefinition(
         description="allocate stock",
-        begin=planning.begin_allocate,
-        stock_to_begin=planning.stock_to_allocate,
+        begin=allocation.begin_allocate,
+        stock_to_begin=allocation.stock_to_allocate,
         runs_while_blocked=False,
     ),
     Step.LABEL: StepDefinition(
@@ -175,8 +175,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     ),
     Step.CANCEL: StepDefinition(
         description="process the cancellation",
-        begin=termination.begin_cancel,
-        stock_to_begin=termination.stock_to_cancel,
+        begin=cancel_and_close.begin_cancel,
+        stock_to_begin=cancel_and_close.stock_to_cancel,
         runs_while_blocked=True,
     ),
     Step.VOID: StepDefinition(
@@ -227,12 +227,12 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     ),
     Step.EXPIRE: StepDefinition(
         description="expire a hold or an authorization",
-        begin=termination.begin_expire,
+        begin=cancel_and_close.begin_expire,
         runs_while_blocked=True,
     ),
     Step.CLOSE: StepDefinition(
         description="close the order",
-        begin=termination.begin_close,
+        begin=cancel_and_close.begin_close,
         runs_while_blocked=False,
     ),
 }

@@ -9,9 +9,9 @@ from typing import cast, get_args
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.steps.context import Context, StepResult, on_fulfillment, on_payment
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_responses import MANUAL, captured

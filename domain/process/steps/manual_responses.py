@@ -1,8 +1,8 @@
 """Build an external service's success response when an operator confirms manually that a call succeeded."""
 
 from orderwright.domain import outside
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps.context import Context, require_placed
 from orderwright.domain.values import Money
 

@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from orderwright.domain import outside
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.events import StepSucceeded
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, process_stream
-from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.scheduling import Template
 from orderwright.domain.process.steps.context import Context, StepResult, require_placed, unexpected_response
 from orderwright.domain.process.steps.manual_responses import MANUAL

@@ -7,8 +7,8 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
-from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.scheduling import awaits_capture
 from orderwright.domain.process.steps.context import (
     Context,

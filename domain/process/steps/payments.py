@@ -11,14 +11,14 @@ from datetime import datetime, timedelta
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain.amounts import format_money
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.payment.comparison import differences
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.balance import refunds_due
+from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value, value_handed_over, value_ordered
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, payment_stream
-from orderwright.domain.process.pricing import outstanding_value, parcel_value, value_handed_over, value_ordered
-from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.process.steps.context import (
     Changes,

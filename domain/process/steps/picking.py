@@ -16,8 +16,8 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, stock_stream
-from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.scheduling import LIST_RECHECK
 from orderwright.domain.process.steps.context import (
     Changes,

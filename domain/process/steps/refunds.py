@@ -10,16 +10,16 @@ from datetime import datetime
 
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
 from orderwright.domain.process import outside_payments
 from orderwright.domain.process.balance import refund_limit
+from orderwright.domain.process.capture_amounts import units_by_line
 from orderwright.domain.process.events import OutsideRefundApproved
+from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id, process_stream
-from orderwright.domain.process.pricing import units_by_line
-from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,

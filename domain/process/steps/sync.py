@@ -9,10 +9,10 @@ from datetime import timedelta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_sync import compare
-from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.scheduling import AUTHORIZATION, LIST_RECHECK, ended_unseen, sync_ordinal
 from orderwright.domain.process.steps.context import (
     Changes,

@@ -9,8 +9,8 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.personal import Note
+from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id
-from orderwright.domain.process.pricing import parcel_value
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
 
 _NO_UNPAID_PARCELS = "the order has no shipped parcel with a failed payment"

@@ -2,7 +2,7 @@
 
 from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.validation import one_of
-from orderwright.application.queries.pipeline import NORMAL_LAG_S
+from orderwright.application.queries.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.attention import Item, Kind
 from orderwright.entrypoints.web.dashboard.forms import parse_id, required_reason

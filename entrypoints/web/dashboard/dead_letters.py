@@ -9,7 +9,7 @@ from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.forms import required_reason
 from orderwright.entrypoints.web.dashboard.labels import STEPS

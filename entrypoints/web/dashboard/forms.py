@@ -10,7 +10,7 @@ from werkzeug import Request
 from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.errors import Refusal
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
@@ -90,4 +90,4 @@ def _lines(request: Request) -> Iterator[tuple[int, int]]:
 
 def parse_id(text: str, field: str = "order") -> str:
     """Validate and encode an ID from a URL."""
-    return keys.encode_id(keys.validate_id(text, field))
+    return id_encoding.encode_id(id_encoding.validate_id(text, field))

@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 
 from orderwright.application.queries.labels import SERVICES, STEPS, format_duration, spaced
-from orderwright.domain.keys import decode_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Template
 
 __all__ = [

@@ -8,9 +8,9 @@ from werkzeug import Response
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.application.support.time_input import parse_date, start_of_day
-from orderwright.domain import keys
-from orderwright.domain.amounts import major_units
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.web.dashboard.forms import field_errors, parse_id
 from orderwright.entrypoints.web.dashboard.labels import FULFILLMENTS, PAYMENTS, STAGES
@@ -72,7 +72,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
         raise CommandRefused("must not be before the start date", field="to")
     return OrderFilter(
         **statuses,
-        prefix=keys.encode_id(prefix[: keys.MAX_ID_LENGTH]) if prefix else None,
+        prefix=id_encoding.encode_id(prefix[: id_encoding.MAX_ID_LENGTH]) if prefix else None,
         sku=parse_id(sku, "sku") if sku else None,
         customers=customers.split(",") if customers else None,
         stuck=context.query_param("stuck") is not None,

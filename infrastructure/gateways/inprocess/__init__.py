@@ -5,6 +5,6 @@ always succeeds, for benchmarks of the engine's own overhead.
 """
 
 from orderwright.infrastructure.gateways.inprocess.services import InProcessServices
-from orderwright.infrastructure.gateways.inprocess.stateless import StatelessServices
+from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 
 __all__ = ["InProcessServices", "StatelessServices"]

@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Mapping
 from pathlib import Path
 
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import require_decrypted
@@ -40,7 +40,7 @@ class SmtpNotifier:
             return Refused(code="bad_address")
         customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
         email = self._renderer.render(
-            request.template, dict(request.facts), order=keys.decode_id(request.order_id), to=customer
+            request.template, dict(request.facts), order=id_encoding.decode_id(request.order_id), to=customer
         )
         message = compose(email, key=request.key, sender=self._sender, to=to)
         return self._pool.send(message) or CustomerNotified(message_id=message.message_id)

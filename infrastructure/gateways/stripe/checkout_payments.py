@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.outside import (
     AuthorizePayment,
@@ -22,7 +22,6 @@ from orderwright.domain.outside import (
 )
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
-from orderwright.infrastructure.gateways.stripe.installation import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.intent_status import (
     AWAITING_CUSTOMER,
     Authorization,
@@ -30,6 +29,7 @@ from orderwright.infrastructure.gateways.stripe.intent_status import (
     incomplete_payment_result,
     to_authorization,
 )
+from orderwright.infrastructure.gateways.stripe.object_ownership import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Resource, Session
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
 
@@ -100,7 +100,7 @@ class CheckoutPayments:
 
     def _tag_waiting_order(self, path: str, metadata: Mapping[str, str], request: AuthorizePayment) -> None:
         """Tag the object so that webhooks can be matched to the order. Ignore errors: polling is the fallback."""
-        order = keys.decode_id(request.order_id)
+        order = id_encoding.decode_id(request.order_id)
         if metadata.get(tags.EXPECTED) != order:
             with suppress(OrderwrightError):
                 self._client.update(path, {f"metadata[{tags.EXPECTED}]": order}, Resource)

@@ -14,10 +14,10 @@ from pydantic import BaseModel
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.stripe.classify import parse
-from orderwright.infrastructure.gateways.stripe.installation import Installation
 from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key as to_stripe_key  # noqa: PLC0414
+from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, T
+from orderwright.infrastructure.gateways.stripe.response_classification import parse
 from orderwright.infrastructure.gateways.stripe.secret_key import is_live
 
 M = TypeVar("M", bound=BaseModel)

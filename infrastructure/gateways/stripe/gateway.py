@@ -23,12 +23,12 @@ from orderwright.domain.outside import (
 )
 from orderwright.infrastructure.gateways.stripe import capture, payment_state, refund, void, webhook_events
 from orderwright.infrastructure.gateways.stripe.checkout_payments import CheckoutPayments
-from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
 from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page, Resource
 from orderwright.infrastructure.gateways.stripe.payment_listing import StripePaymentListing
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
+from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
 from orderwright.infrastructure.gateways.stripe.saved_payment_methods import SavedPaymentMethods
 
 API = "https://api.stripe.com"

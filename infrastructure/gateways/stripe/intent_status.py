@@ -12,7 +12,7 @@ from orderwright.domain.outside import (
     Pending,
 )
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.declines import to_decline
 from orderwright.infrastructure.gateways.stripe.objects import Intent
 

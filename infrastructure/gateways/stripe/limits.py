@@ -7,7 +7,7 @@ checked. See docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
 
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe.amounts import amount_increment, to_stripe
+from orderwright.infrastructure.gateways.stripe.amount_conversion import amount_increment, to_stripe
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 
 DEFAULT_MAX_DIGITS = 12

@@ -6,7 +6,7 @@ Only the latest capture is recorded: an order has one pending payment operation 
 
 from hashlib import sha256
 
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 
 MAX_KEY_LENGTH = 255
 
@@ -25,4 +25,4 @@ def to_stripe_key(key: str) -> str:
 
 def authorization_fields(order_id: str, key: str) -> dict[str, str]:
     """Return the form fields that tag an authorization with its order ID and idempotency key."""
-    return {f"metadata[{ORDER}]": keys.decode_id(order_id), f"metadata[{KEY}]": to_stripe_key(key)}
+    return {f"metadata[{ORDER}]": id_encoding.decode_id(order_id), f"metadata[{KEY}]": to_stripe_key(key)}

@@ -6,14 +6,14 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TypeVar
 
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
-from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
+from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Refund
+from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
 
 T = TypeVar("T")
 
@@ -67,7 +67,7 @@ def _to_payment(intent: Intent, refunded: int) -> ProviderPayment:
     charge = intent.latest_charge
     return ProviderPayment(
         reference=intent.id,
-        order_id=keys.encode_id(intent.metadata.get(metadata.ORDER, "")),
+        order_id=id_encoding.encode_id(intent.metadata.get(metadata.ORDER, "")),
         currency=intent.currency.upper(),
         capturable=from_stripe(intent.amount_capturable, intent.currency).amount,
         captured=from_stripe(intent.amount_received, intent.currency).amount,

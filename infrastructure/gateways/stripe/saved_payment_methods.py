@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.outside import AuthorizePayment
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
+from orderwright.infrastructure.gateways.stripe.amount_conversion import to_stripe
 from orderwright.infrastructure.gateways.stripe.client import (
     WITH_CHARGE,
     Client,

@@ -11,11 +11,11 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from orderwright.application.ports.webhooks import WebhookEvent
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.infrastructure.gateways.stripe import metadata as tags
-from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
+from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.objects import Amount, Intent, Metadata, Page, Resource, Timestamp
 
@@ -117,6 +117,6 @@ def _order_id(metadata: dict[str, str]) -> str:
     """Return the encoded order ID from the metadata, or an empty string if it is missing or invalid."""
     text = metadata.get(tags.ORDER) or metadata.get(tags.EXPECTED)
     try:
-        return keys.encode_id(keys.validate_id(text)) if text else ""
+        return id_encoding.encode_id(id_encoding.validate_id(text)) if text else ""
     except CommandRefused:
         return ""

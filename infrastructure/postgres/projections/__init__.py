@@ -8,9 +8,9 @@ from orderwright.application.projections.read_models import Difference, Projecti
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, Stopped
 from orderwright.infrastructure.postgres.projections.models import READ_MODELS, read_models
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning, partition
+from orderwright.infrastructure.postgres.projections.projection_status import status
 from orderwright.infrastructure.postgres.projections.projector import PostgresProjector
 from orderwright.infrastructure.postgres.projections.rebuild import PostgresRebuild
-from orderwright.infrastructure.postgres.projections.status import status
 from orderwright.infrastructure.postgres.projections.verify import verify
 
 __all__ = [

@@ -20,7 +20,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.stock import StockEvent
 from orderwright.infrastructure.postgres.projections.attention import Attention
-from orderwright.infrastructure.postgres.projections.overview import Overview
+from orderwright.infrastructure.postgres.projections.reporting_tables import Overview
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 
-from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.application.breakers.model import Breaker, Changed, Limits, State
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.domain.errors import OutcomeUnknown, StoreUnavailable, Unavailable
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)

@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright.application.breakers.control import BreakerControl, BreakerView
-from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.application.breakers.model import Limits, State
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)

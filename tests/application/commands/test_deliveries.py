@@ -18,7 +18,7 @@ from orderwright.commands import KeyConflict, ReceiveDelivery, StockChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process import Policy
-from orderwright.domain.process.routing import Warehouse
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.stock import StockReceived
 from tests.domain.examples import NOON, POT
 from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV

@@ -10,7 +10,7 @@ from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import Request
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from tests.support.faulty_stores import AFTER
 from tests.support.shop import FAST_RETRIES, PostgresShop, drive, expedite_runs
 

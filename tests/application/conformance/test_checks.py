@@ -9,7 +9,7 @@ from orderwright.application.conformance import CHECKS, CheckResult, CheckRunner
 from orderwright.domain.errors import RateLimited, Unavailable
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Request
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.gateways.inprocess.stateless import StatelessServices
+from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.simulator import Behavior
 from tests.support.service_faults import unreachable
 

@@ -10,7 +10,7 @@ import pytest
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.dead_letters.filters import parse_filter
-from orderwright.application.dead_letters.message_decisions import MessageRetrier
+from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, RejectedMessage
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused

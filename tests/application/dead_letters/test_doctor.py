@@ -10,7 +10,7 @@ from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.application.dead_letters.conftest import ADA, find_one
-from tests.application.dead_letters.test_run_decisions import dead_order
+from tests.application.dead_letters.test_failed_job_actions import dead_order
 from tests.infrastructure.postgres.projections.helpers import catch_up, execute
 from tests.support.shop import PostgresShop, drive
 

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain.process import order_stream
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
@@ -17,7 +17,7 @@ from tests.domain.examples import an_order
 @pytest.fixture
 def runtime(database: str) -> Iterator[Runtime]:
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
-        order_id = keys.encode_id("#1001")
+        order_id = id_encoding.encode_id("#1001")
         stream, placed = order_stream(order_id), an_order(order_id=order_id)
         request = AppendRequest(
             lock=order_id, expected={stream: 0}, events=[(stream, placed)], meta=Meta(command_id="place")

@@ -20,9 +20,9 @@ from orderwright.domain.errors import Incident, KeyExpired, OutcomeUnknown, Pois
 from orderwright.domain.order import CancellationRequested, CancelReason
 from orderwright.domain.outside import Answer
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.stock import Stock
 from tests.domain import views
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, units

@@ -22,7 +22,7 @@ from orderwright.domain.errors import (
     Unavailable,
     UnknownEvent,
 )
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from tests.domain.examples import NOON
 

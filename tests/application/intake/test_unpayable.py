@@ -7,7 +7,7 @@ from orderwright.application.settings.model import Settings
 from orderwright.application.submission import FieldError, OrderSubmission
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
-from orderwright.entrypoints.bootstrap import Runtime, roles
+from orderwright.entrypoints.bootstrap import Runtime, processes
 from tests.application.intake.fakes import FakeWakeUps, FaultyStore, new_intake, order
 from tests.servers.stripe import SECRET_KEY
 
@@ -63,7 +63,7 @@ def test_stripe_amount_limits_apply_at_intake(database: str) -> None:
         accept_data_loss=True,
     )
     with Runtime(settings) as runtime:
-        outcomes = roles.intake(runtime).accept(
+        outcomes = processes.intake(runtime).accept(
             [
                 priced("A", 1234, currency="KWD", payment={"token": "pi_1"}),
                 priced("B", 1230, currency="KWD", payment={"token": "pi_1"}),

@@ -23,7 +23,7 @@ from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres.database import Connection, connect
-from orderwright.infrastructure.postgres.fences import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import Fences
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 
 NAME = "the counter"

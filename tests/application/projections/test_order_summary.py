@@ -13,9 +13,9 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
-from orderwright.domain.amounts import format_money
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, LinesCancelled
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.values import Money, Units
 from tests.application.projections.histories import START, HistoryGenerator, envelopes, generate_history
 

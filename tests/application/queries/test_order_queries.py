@@ -2,13 +2,13 @@
 
 import pytest
 
-from orderwright.application.ports.encryption import SEALED
+from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.application.queries import order_list
 from orderwright.application.settings.model import load
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import encode_id
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import order_stream
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.domain.examples import an_order
@@ -30,7 +30,7 @@ def queries(database):
 def test_personal_data_is_redacted_unless_requested(queries):
     name = queries.order_detail.get(encode_id("#1"), personal_data=True).person["ship_to"]["name"]
     order = queries.order_detail.get(encode_id("#1"))
-    assert (order.summary.order_id, order.person) == ("#1", SEALED)
+    assert (order.summary.order_id, order.person) == ("#1", REDACTED_PLACEHOLDER)
     assert name not in repr([event.data for event in order.events])
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from orderwright.application.breakers.control import BreakerView
 from orderwright.application.breakers.model import State
 from orderwright.application.queries.order_status import describe_status
-from orderwright.domain.process.runs import RunKey, RunRow, Step
+from orderwright.domain.process.jobs import RunKey, RunRow, Step
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 OPEN = BreakerView(

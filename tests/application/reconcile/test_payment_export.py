@@ -8,7 +8,7 @@ import pytest
 
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, Meta
 from orderwright.application.reconcile.payment_export import ExportReconciler
-from orderwright.domain import keys
+from orderwright.domain import id_encoding
 from orderwright.domain import payment as payments
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
@@ -102,5 +102,5 @@ def test_activity_outside_the_export_period_is_ignored() -> None:
 
 
 def test_differences_use_decoded_order_ids() -> None:
-    [difference] = reconcile([paid(keys.encode_id("#1001"), 500, 500)], [exported("%231001", 400)])
+    [difference] = reconcile([paid(id_encoding.encode_id("#1001"), 500, 500)], [exported("%231001", 400)])
     assert difference.order_id == "#1001"

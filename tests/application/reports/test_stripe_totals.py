@@ -3,11 +3,11 @@
 from datetime import UTC, date
 
 import pytest
-from tests.payments.scenario import run
 
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.application.reports.payments import payment_rows
 from orderwright.application.reports.period import Period
+from tests.payments.scenario import run
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from orderwright.application.settings.live import (
 )
 from orderwright.application.settings.model import RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 
 STARTUP = Settings.model_validate({})
 

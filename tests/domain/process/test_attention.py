@@ -7,7 +7,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Undelivered
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, StepSucceeded
 from orderwright.domain.process.attention import order_items
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.refunds import approve_refund
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
 from tests.domain.views import authorized, captured, handed_over, having, parcel, planned

@@ -11,7 +11,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy, stock_stream
-from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.steps import unpaid_parcels
 from orderwright.domain.values import Money, Units
 from tests.domain.examples import CUPS, POT, ada, an_order

@@ -3,7 +3,7 @@
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.process import extend, react, steps
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.values import OrderLine
 from tests.domain.examples import NOON, an_order, assigned, units
 from tests.domain.views import APPROVED, POLICY, authorized, having, parcel, planned

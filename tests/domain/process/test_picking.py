@@ -11,7 +11,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import Policy, shipment_reports, steps
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps import picking
 from orderwright.domain.values import Money, Units
 from tests.domain.process.test_corrections import (

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import Policy, awaited, failures, shipment_reports
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps import picking
 from tests.domain.process.test_whole_order import STREAMS, finish, new_order, with_random_options
 from tests.domain.simulation import SKUS, Pipeline

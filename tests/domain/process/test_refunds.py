@@ -11,7 +11,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, Template, steps
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.process.steps import refunds
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.domain.process.test_corrections import make_shop, place

@@ -58,7 +58,7 @@ def test_values_and_current_commands_that_match_an_alias_are_unchanged():
 
 def test_serve_accepts_former_and_current_values(monkeypatch):
     web_role = MagicMock()
-    monkeypatch.setattr("orderwright.entrypoints.web.role.web_role", web_role)
+    monkeypatch.setattr("orderwright.entrypoints.web.web_process.web_role", web_role)
     monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
     for value in ("pages,hooks", "dashboard, webhooks,pages"):
         assert CliRunner().invoke(app, ["web", "--serve", value]).exit_code == 0

@@ -11,7 +11,7 @@ from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.cli.registry import app
 from tests.domain.examples import CUPS
 from tests.infrastructure.postgres.projections.helpers import catch_up

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.domain.keys import encode_id
+from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.cli.registry import app
 from tests.domain.examples import an_order
 from tests.support.shop import drive

@@ -8,7 +8,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from tests.servers.closed_port import CLOSED_ADDRESS
 
-STATELESS_GATEWAY = "orderwright.infrastructure.gateways.inprocess.stateless:StatelessServices"
+STATELESS_GATEWAY = "orderwright.infrastructure.gateways.inprocess.stateless_fakes:StatelessServices"
 THIS_MODULE = "tests.entrypoints.cli.test_services"
 
 

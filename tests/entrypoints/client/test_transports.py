@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import Runtime, roles
+from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.client.transports import open_transport
 
 
@@ -16,7 +16,7 @@ def test_runtime_is_closed_if_the_transport_fails_to_open(monkeypatch: pytest.Mo
     def record_close(runtime: Runtime) -> None:
         closed.append(runtime)
 
-    monkeypatch.setattr(roles, "intake", fail)
+    monkeypatch.setattr(processes, "intake", fail)
     monkeypatch.setattr(Runtime, "close", record_close)
     with pytest.raises(Misconfigured):
         open_transport("postgresql://127.0.0.1/shop")

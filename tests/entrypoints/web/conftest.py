@@ -12,8 +12,8 @@ from pydantic import SecretStr
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.health import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.role import WebRole, web_role
 from orderwright.entrypoints.web.server import Address
+from orderwright.entrypoints.web.web_process import WebRole, web_role
 from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
 OLD_SECRET, CURRENT_SECRET, TOKEN = "whsec_former", WEBHOOK_SECRET, "token of the warehouse"

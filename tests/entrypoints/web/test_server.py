@@ -10,8 +10,8 @@ from werkzeug.wrappers import Request, Response
 
 from orderwright.application.support.health import NullHeartbeat
 from orderwright.entrypoints.web import server
-from orderwright.entrypoints.web.role import Mount, WebRole
 from orderwright.entrypoints.web.server import Address
+from orderwright.entrypoints.web.web_process import Mount, WebRole
 from tests.waiting import await_that
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ import psycopg
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.embedded import EmbeddedPostgres, account, binaries, conda_forge, find_binaries
+from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries, conda_forge, find_binaries, os_account
 
 pytestmark = pytest.mark.slow
 
@@ -151,7 +151,7 @@ def test_root_without_user_namespaces_runs_it_as_nobody(
     program = str(find_binaries().postgres)
     if subprocess.run(["test", "-x", program], user=NOBODY, extra_groups=[], check=False).returncode:
         pytest.skip("the user `nobody` cannot access the binaries")
-    monkeypatch.setattr(account, "user_namespaces_work", lambda: False)
+    monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
     server = EmbeddedPostgres(public_directory)
     for _ in ("first start", "second start"):
         with server as address, psycopg.connect(address.dsn) as connection:
@@ -164,7 +164,7 @@ def test_root_without_user_namespaces_runs_it_as_nobody(
 def test_root_without_user_namespaces_gets_an_error_for_an_inaccessible_directory(
     monkeypatch: pytest.MonkeyPatch, public_directory: Path
 ) -> None:
-    monkeypatch.setattr(account, "user_namespaces_work", lambda: False)
+    monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
     public_directory.chmod(0o700)
     with pytest.raises(
         Misconfigured, match=f"`nobody` cannot access {public_directory}: choose another data directory"

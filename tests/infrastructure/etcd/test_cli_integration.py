@@ -14,7 +14,7 @@ from pydantic import SecretStr
 from typer.testing import CliRunner
 
 from orderwright.application.settings.model import Settings
-from orderwright.entrypoints.bootstrap import Runtime, roles
+from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.registry import app
 from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that
@@ -54,7 +54,7 @@ def run(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Run]:
 
 def test_projector_uses_etcd_leases_and_the_cli_lists_them(settings: Settings, run: Run) -> None:
     with Runtime(settings) as runtime:
-        projector = roles.projector(runtime)
+        projector = processes.projector(runtime)
         thread = threading.Thread(target=projector.run)
         thread.start()
         try:

@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.application.doctor.coordination import check_cluster
+from orderwright.application.doctor.etcd import check_cluster
 from orderwright.infrastructure.etcd import transport
 from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd

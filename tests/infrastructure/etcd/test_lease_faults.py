@@ -18,7 +18,7 @@ from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
-from orderwright.infrastructure.postgres.fences import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import Fences
 from tests.application.leases.lease_holder import NAME, prepare
 from tests.faults import signals
 from tests.faults.proxy import Proxy

@@ -15,7 +15,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.leases import EtcdLeases, boot_clock
 from orderwright.infrastructure.postgres import database as postgres
-from orderwright.infrastructure.postgres.fences import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import Fences
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from tests.contracts import leases
 from tests.contracts.leases import TTL, CrashOwner, FencedWrite, acquire

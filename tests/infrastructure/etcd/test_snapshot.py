@@ -15,7 +15,7 @@ from orderwright.application.settings.model import Settings
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
-from orderwright.infrastructure.postgres.fences import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import Fences
 from tests.conftest import REQUIRE_ETCD
 from tests.contracts.leases import TTL, acquire
 from tests.contracts.settings import put

@@ -7,7 +7,7 @@ import kombu.compression
 import kombu.serialization
 import pytest
 
-from orderwright.application.support.waker import Waker
+from orderwright.application.support.self_pipe import Waker
 from orderwright.infrastructure.messaging.hardening import harden_kombu
 
 

@@ -14,7 +14,7 @@ from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
-from orderwright.application.support.waker import Waker
+from orderwright.application.support.self_pipe import Waker
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.messaging.broker import Broker, connect

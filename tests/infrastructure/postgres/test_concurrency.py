@@ -18,7 +18,7 @@ from psycopg import sql
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.runs import DesiredRun, Step
+from orderwright.domain.process.jobs import DesiredRun, Step
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.waiting import wait_until
 from orderwright.infrastructure.postgres import migrate

@@ -8,9 +8,9 @@ import pytest
 
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.process.runs import DesiredRun, RunKey, Step
-from orderwright.infrastructure.postgres import diagnosis, liveness_lock
-from orderwright.infrastructure.postgres.diagnosis import Diagnosis
+from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.infrastructure.postgres import health_queries, liveness_lock
+from orderwright.infrastructure.postgres.health_queries import Diagnosis
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -102,5 +102,5 @@ def test_diagnosis_lists_running_older_processes(
 ) -> None:
     store.register("worker-1", LEASE)
     assert Diagnosis(database).older_processes() == []
-    monkeypatch.setattr(diagnosis, "newest_migration", lambda: newest_migration() + 1)
+    monkeypatch.setattr(health_queries, "newest_migration", lambda: newest_migration() + 1)
     assert Diagnosis(database).older_processes() == ["worker-1"]

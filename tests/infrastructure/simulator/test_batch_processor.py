@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
 from orderwright.infrastructure.simulator.behavior import Behavior, Faults, Latency, random_fraction
-from orderwright.infrastructure.simulator.calls import Mutation
+from orderwright.infrastructure.simulator.call_types import Mutation
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.payments import authorize
 from orderwright.infrastructure.simulator.request_bodies import Authorization

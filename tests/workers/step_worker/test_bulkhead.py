@@ -8,15 +8,15 @@ from hypothesis import strategies as st
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.bulkhead import Bulkhead
-from orderwright.workers.step_worker.in_flight import InFlightRuns
+from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 
 ONE_OF_EACH = (Step.RISK, Step.CAPTURE, Step.LABEL, Step.NOTIFY)
 
 
-def fill(runs: InFlightRuns, steps: tuple[Step, ...], in_flight: int) -> None:
+def fill(runs: ClaimedJobs, steps: tuple[Step, ...], in_flight: int) -> None:
     """Add runs of these steps until the bulkhead rejects them."""
     numbers = count()
     while True:
@@ -29,7 +29,7 @@ def fill(runs: InFlightRuns, steps: tuple[Step, ...], in_flight: int) -> None:
 
 @pytest.mark.parametrize(("slow", "left"), [(1, 333), (2, 111), (3, 37), (4, 12)])
 def test_slots_remain_free_with_several_slow_services(slow: int, left: int) -> None:
-    runs = InFlightRuns()
+    runs = ClaimedJobs()
     for step in ONE_OF_EACH[:slow]:
         fill(runs, (step,), 1000)
     assert Bulkhead(runs, 1000).free == left
@@ -37,13 +37,13 @@ def test_slots_remain_free_with_several_slow_services(slow: int, left: int) -> N
 
 
 def test_local_steps_need_no_slot() -> None:
-    runs = InFlightRuns()
+    runs = ClaimedJobs()
     fill(runs, ONE_OF_EACH, 10)
     assert Bulkhead(runs, 10).take(Step.ALLOCATE)
 
 
 def test_finishing_run_frees_slot_for_next_step() -> None:
-    runs = InFlightRuns()
+    runs = ClaimedJobs()
     run = Run(RunKey("o1", Step.LABEL), 1, 1)
     runs.hold(run)
     assert not Bulkhead(runs, 1).take(Step.CAPTURE)
@@ -52,5 +52,5 @@ def test_finishing_run_frees_slot_for_next_step() -> None:
 
 @given(st.lists(st.sampled_from(ONE_OF_EACH), max_size=40), st.integers(1, 20))
 def test_reserved_slots_never_exceed_capacity(steps: list[Step], in_flight: int) -> None:
-    bulkhead = Bulkhead(InFlightRuns(), in_flight)
+    bulkhead = Bulkhead(ClaimedJobs(), in_flight)
     assert sum(map(bulkhead.take, steps)) <= in_flight

@@ -11,12 +11,12 @@ from orderwright.application.breakers.interfaces import AllClosed
 from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.domain import outside
 from orderwright.domain.errors import BreakerOpen, OutcomeUnknown, RateLimited, Transient
-from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.jobs import Run, Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from orderwright.workers.step_worker.calls import CallDispatcher
+from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.waiting import await_that
-from tests.workers.step_worker.test_calls import BlockingGateway, ResultRecorder, email
+from tests.workers.step_worker.test_service_calls import BlockingGateway, ResultRecorder, email
 
 NO_DELAY = timedelta(0)
 

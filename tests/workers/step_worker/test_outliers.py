@@ -7,16 +7,16 @@ from collections.abc import Sequence
 from datetime import timedelta
 from random import Random
 
-from orderwright.application.breakers.fleet import FleetBreakers
+from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.outside import Answer, AuthorizePayment, Request
-from orderwright.domain.process.runs import RunRow, Step
-from orderwright.workers.step_worker.calls import CallDispatcher
+from orderwright.domain.process.jobs import RunRow, Step
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import CallResult, Mailbox
+from orderwright.workers.step_worker.service_calls import CallDispatcher
 from orderwright.workers.step_worker.settings import WorkerSettings
 from tests.domain.examples import NOON
 from tests.memory.breakers import MemoryBreakers

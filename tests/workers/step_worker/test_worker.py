@@ -11,7 +11,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
-from orderwright.domain.process.runs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
 from orderwright.workers.step_worker.loop import MAX_CONFLICTS
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps
 from tests.support.faulty_stores import AFTER, BEFORE

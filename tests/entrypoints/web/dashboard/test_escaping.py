@@ -4,7 +4,7 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
-from orderwright.domain import keys, outside
+from orderwright.domain import id_encoding, outside
 from orderwright.domain.errors import Poison
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.domain.examples import CUPS
@@ -16,7 +16,7 @@ MARKUP = "'\"><script>x</script>{{ 7 * 7 }}"
 
 
 def test_untrusted_text_is_escaped_on_every_page(shop: PostgresShop, database: str, admin: Browser) -> None:
-    order_id, sku = keys.encode_id(MARKUP), keys.encode_id(f"{MARKUP}2")
+    order_id, sku = id_encoding.encode_id(MARKUP), id_encoding.encode_id(f"{MARKUP}2")
     shop.receive(sku)
     shop.place_lines(order_id, replace(CUPS, sku=sku, name=MARKUP), note=f"\u202e{MARKUP}")
     shop.world.faults[outside.AssessRisk] = [Poison(f"\u202e{MARKUP}")]

@@ -15,8 +15,8 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
-from orderwright.entrypoints.web.role import web_role
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, MAX_HEADER_BYTES, Address
+from orderwright.entrypoints.web.web_process import web_role
 from tests.entrypoints.web.conftest import Web
 from tests.infrastructure.postgres.projections.helpers import execute
 

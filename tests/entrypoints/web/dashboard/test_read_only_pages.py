@@ -9,7 +9,7 @@ import pytest
 from orderwright.application.breakers.model import State
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.domain.order.events import HoldReason
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import labels

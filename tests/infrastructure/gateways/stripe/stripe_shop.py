@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 
 from orderwright.application.settings.model import load
-from orderwright.entrypoints.bootstrap.role_config import policy
+from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys

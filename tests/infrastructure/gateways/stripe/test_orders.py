@@ -9,7 +9,7 @@ import pytest
 
 from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.settings.model import load
-from orderwright.entrypoints.bootstrap.role_config import policy
+from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys

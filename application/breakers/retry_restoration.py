@@ -1,0 +1,91 @@
+"""Give jobs back the retry attempts and retry time that they used up during a service outage.
+
+Attempts are restored immediately, and again shortly afterwards to cover failures that were still being recorded. If the
+store is unavailable, the update is retried at the next refresh.
+"""
+
+import threading
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from typing import Protocol
+
+import structlog
+
+from orderwright.application.breakers.interfaces import steps_calling
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.process.jobs import Step
+
+log = structlog.get_logger()
+
+REPEAT_AFTER_S = 2.0
+Credit = Callable[[Sequence[Step]], int]
+
+
+class RestoreAttempts(Protocol):
+    """Restore the attempts that runs of these steps have used since the given time. Return the number of runs."""
+
+    def __call__(self, steps: Sequence[Step], since: datetime, /) -> int: ...
+
+
+class ExcludeOutageTime(Protocol):
+    """Exclude a period from the retry deadline of runs of these steps. Return the number of runs."""
+
+    def __call__(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int: ...
+
+
+def no_outage_credit(steps: Sequence[Step], since: datetime, ended: datetime | None = None, /) -> int:
+    """Do nothing. The default for processes that make no external calls."""
+    del steps, since, ended
+    return 0
+
+
+class OutageCredits:
+    """Queue of pending outage credits. Thread-safe; each credit is applied by one thread."""
+
+    def __init__(
+        self, restore_attempts: RestoreAttempts, exclude_outage_time: ExcludeOutageTime, clock: Callable[[], float]
+    ) -> None:
+        self._restore_attempts = restore_attempts
+        self._exclude_outage_time = exclude_outage_time
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._pending: list[tuple[float, str, Credit]] = []
+
+    def restore_attempts(self, dependency: str, since: datetime) -> None:
+        """Restore attempts now, and again once the most recent failures have been recorded."""
+        now = self._clock()
+        self._schedule(dependency, lambda steps: self._restore_attempts(steps, since), now, now + REPEAT_AFTER_S)
+
+    def exclude_outage_time(self, dependency: str, began: datetime, ended: datetime) -> None:
+        """Exclude the time spent waiting for the breaker from retry deadlines."""
+        self._schedule(dependency, lambda steps: self._exclude_outage_time(steps, began, ended), self._clock())
+
+    def apply_due(self) -> None:
+        """Apply the credits that are due."""
+        now = self._clock()
+        while (entry := self._pop_due(now)) is not None:
+            _, dependency, credit = entry
+            try:
+                runs = credit(steps_calling(dependency, frozenset(Step)))
+            except StoreUnavailable as error:
+                self._enqueue(entry)
+                log.warning("failed to restore attempts; will retry", dependency=dependency, reason=error.reason)
+                return
+            if runs:
+                log.info("restored retry allowance lost to an outage", dependency=dependency, runs=runs)
+
+    def _schedule(self, dependency: str, credit: Credit, *times: float) -> None:
+        self._enqueue(*((at, dependency, credit) for at in times))
+        self.apply_due()
+
+    def _enqueue(self, *entries: tuple[float, str, Credit]) -> None:
+        with self._lock:
+            self._pending += entries
+
+    def _pop_due(self, now: float) -> tuple[float, str, Credit] | None:
+        with self._lock:
+            due = [entry for entry in self._pending if entry[0] <= now]
+            if not due:
+                return None
+            self._pending.remove(due[0])
+            return due[0]

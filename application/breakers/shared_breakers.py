@@ -1,0 +1,390 @@
+"""Circuit breakers shared by all worker processes (the fleet) through the database.
+
+While a breaker is closed, a call needs no database round trip: the process checks its cached state beforehand and
+records the result in a local window. Changes that affect all processes (opening, permits, tokens, pauses) use
+compare-and-set on the shared row: read it, apply the state machine, write it if the version is unchanged, and otherwise
+retry. While the database is unavailable, the state machine runs on the cached copy. Afterwards the stored state takes
+precedence, and breakers that opened in the meantime are reported to the database.
+
+The process that opens a breaker restores the attempts that jobs spent on the preceding failures. So does a process that
+finds a service unreachable after some of its calls were interrupted. When a breaker closes, the duration of the outage
+is excluded from the retry deadline of earlier failures.
+
+Shared timestamps use the database clock, advanced by the monotonic clock. Call windows use only the monotonic clock.
+"""
+
+import threading
+import time
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import structlog
+
+from orderwright.application.breakers.call_window import TripReason
+from orderwright.application.breakers.interfaces import steps_calling
+from orderwright.application.breakers.local_state import LocalBreakerState
+from orderwright.application.breakers.model import (
+    NEVER,
+    BacklogMeasured,
+    Breaker,
+    BreakerStore,
+    CallSucceeded,
+    Changed,
+    Granted,
+    Input,
+    Limits,
+    Output,
+    Pause,
+    ProbeFinished,
+    RequestGrants,
+    ReturnGrants,
+    State,
+    Trip,
+)
+from orderwright.application.breakers.outliers import outliers
+from orderwright.application.breakers.retry_restoration import (
+    ExcludeOutageTime,
+    OutageCredits,
+    RestoreAttempts,
+    no_outage_credit,
+)
+from orderwright.application.breakers.state_machine import apply
+from orderwright.application.support.greenlets import run_blocking
+from orderwright.application.support.randomness import default_rng
+from orderwright.domain.errors import (
+    BreakerOpen,
+    CommandRefused,
+    KeyExpired,
+    OutcomeUnknown,
+    RateLimited,
+    StoreUnavailable,
+    Unavailable,
+)
+from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
+
+log = structlog.get_logger()
+
+SLOT_S = 2.0
+MAX_CAS_ATTEMPTS = 50
+URGENT_REFRESH_S = 0.05
+OUTAGE_START_MARGIN = timedelta(seconds=5)
+
+
+class FleetBreakers:
+    """Database-backed implementation of `Breakers`. Thread-safe; blocks only on the store."""
+
+    def __init__(  # noqa: PLR0913 - the simulation injects the clock and the random source
+        self,
+        store: BreakerStore,
+        *,
+        process: str,
+        limits: Limits | None = None,
+        restore_attempts: RestoreAttempts = no_outage_credit,
+        exclude_outage_time: ExcludeOutageTime = no_outage_credit,
+        refresh_interval_s: float = 0.5,
+        clock: Callable[[], float] = time.monotonic,
+        random: Callable[[], float] = default_rng.random,
+    ) -> None:
+        self._store = store
+        self._process = process
+        self._limits = limits or Limits()
+        self._outage_credits = OutageCredits(restore_attempts, exclude_outage_time, clock)
+        self._refresh_interval_s = refresh_interval_s
+        self._clock = clock
+        self._random = random
+        self._local_states = {
+            name: LocalBreakerState(name, self._limits, clock()) for name in sorted(set(DEPENDENCY.values()))
+        }
+        self._limited: frozenset[str] = frozenset()
+        self._outliers: frozenset[tuple[str, str]] = frozenset()
+        self._refreshing = threading.Lock()
+        self._refreshed_at = float("-inf")
+        self._urgent = False
+        self._store_unavailable = False
+        self._time: tuple[datetime, float] = (NEVER, 0.0)
+
+    def set_limits(self, limits: Limits) -> None:
+        """Apply new thresholds, keeping the recorded calls."""
+        self._limits = limits
+        for local in self._local_states.values():
+            local.set_limits(limits)
+
+    def limited(self) -> frozenset[str]:
+        """Return the services whose runs can only be claimed with a grant."""
+        return self._limited
+
+    def unhealthy(self) -> frozenset[str]:
+        """Return the services whose breaker is not closed."""
+        return self._limited
+
+    def outliers(self) -> frozenset[tuple[str, str]]:
+        """Return the (service, order ID) pairs whose calls fail while other orders succeed."""
+        return self._outliers
+
+    def refresh(self) -> None:
+        """Reload the shared state if due. Reload sooner after a failed call, since the breaker may already be open."""
+        due = self._refreshed_at + (URGENT_REFRESH_S if self._urgent else self._refresh_interval_s)
+        if self._clock() < due or not self._refreshing.acquire(blocking=False):
+            return
+        try:
+            self._sync_with_store()
+            if self._store_unavailable:
+                self._store_unavailable = False
+                log.info("circuit breaker state is synchronized again")
+        except StoreUnavailable as error:
+            if not self._store_unavailable:
+                self._store_unavailable = True
+                log.warning("database unavailable; circuit breakers are using local state", reason=error.reason)
+        except Exception:  # a failed refresh must not stop the worker
+            log.exception("failed to read shared circuit breaker state")
+        finally:
+            self._refreshed_at, self._urgent = self._clock(), False
+            self._refreshing.release()
+
+    def grant(self, dependency: str, wanted: int, /) -> int:
+        """Return how many runs may be claimed now. A denial based on the cached state needs no round trip."""
+        local = self._local_states.get(dependency)
+        if local is None:
+            return wanted
+        with local.update_lock:
+            outputs = self._apply_shared(local, RequestGrants(wanted=wanted + local.debt, holder=self._process))
+            granted = [output for output in outputs if isinstance(output, Granted)]
+            return sum(local.add_grants(grant.count, grant.permits) for grant in granted)
+
+    def return_unused(self, dependency: str, count: int, /) -> None:
+        """Return unused permits or tokens to the shared breaker."""
+        local = self._local_states.get(dependency)
+        if local is None or count <= 0:
+            return
+        permits, tokens = local.take_unused_grants(count)
+        if permits or tokens:
+            with local.update_lock:
+                self._apply_shared(local, ReturnGrants(permits=permits, tokens=tokens))
+
+    def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
+        """Raise `BreakerOpen` unless the call is allowed."""
+        if dependency in self._limited:
+            self._local_states[dependency].admit(run, requests, self._now())
+
+    def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
+        """Record the result of a call. Errors are only logged, so that the call's response is never lost."""
+        local = self._local_states.get(dependency)
+        if local is None or isinstance(error, BreakerOpen):
+            return
+        try:
+            self._report(local, run, error, elapsed_s)
+        except Exception:
+            log.exception("failed to record a call in the circuit breaker", dependency=dependency)
+
+    def _report(self, local: LocalBreakerState, run: Run, error: Exception | None, elapsed_s: float) -> None:
+        """Update the breaker, offloading store access so that it does not block other greenlets on this thread."""
+        probe = local.pop_probe_permit(run)
+        if _is_inconclusive(error):
+            run_blocking(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
+            return
+        failed, slow = (
+            _is_failure(error),
+            elapsed_s >= self._limits.slow_services.get(local.breaker.dependency, self._limits.slow_s),
+        )
+        self._urgent = self._urgent or failed
+        if probe is not None:
+            why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
+            succeeded, order_id = not (failed or slow), run.key.order_id
+            probed = ProbeFinished(
+                permit=probe.id, succeeded=succeeded, why=why, jitter=self._random(), order_id=order_id
+            )
+            run_blocking(lambda: self._record_result(local, probed))
+            return
+        if failed and (local.breaker.dependency, run.key.order_id) in self._outliers:
+            return
+        if not failed and local.breaker.is_affected_by_success(run.key.order_id):
+            run_blocking(lambda: self._record_result(local, CallSucceeded(order_id=run.key.order_id)))
+        now = self._clock()
+        tripped = local.record_call(run, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
+        if tripped is not None:
+            run_blocking(lambda: self._trip(local, tripped))
+        elif isinstance(error, Unavailable) and (since := local.take_outage_start()) is not None:
+            run_blocking(lambda: self._restore_attempts(local, since))
+
+    # --- Writing shared state ---
+
+    def _trip(self, local: LocalBreakerState, tripped: TripReason) -> None:
+        with local.update_lock:
+            breaker = local.breaker
+            forced = breaker.forced and not breaker.is_override_expired(self._now())
+            if forced or breaker.state not in {State.CLOSED, State.RECOVERING}:
+                return
+            rate = self._normal_rate(local)
+            event = Trip(
+                why=tripped.reason,
+                failure_rate=tripped.failure_rate,
+                normal_rate=rate,
+                jitter=self._random(),
+                orders=tripped.orders,
+            )
+            outputs = self._apply_shared(local, event)
+        if any(isinstance(output, Changed) for output in outputs):
+            self._restore_attempts(local, tripped.failing_since)
+
+    def _restore_attempts(self, local: LocalBreakerState, failing_since: float) -> None:
+        ago = timedelta(seconds=self._clock() - failing_since)
+        self._outage_credits.restore_attempts(local.breaker.dependency, self._now() - ago - OUTAGE_START_MARGIN)
+
+    def _record_result(self, local: LocalBreakerState, event: ProbeFinished | CallSucceeded) -> None:
+        with local.update_lock:
+            self._apply_shared(local, event)
+
+    def _handle_inconclusive(self, local: LocalBreakerState, error: Exception | None, permit: int | None) -> None:
+        """Free the permit for another call, and share any pause that the service requested with all processes."""
+        with local.update_lock:
+            if permit is not None:
+                self._apply_shared(local, ReturnGrants(permits=frozenset({permit})))
+            if isinstance(error, RateLimited):
+                rate = self._normal_rate(local)
+                self._apply_shared(
+                    local, Pause(seconds=error.retry_after_s, why=_describe_error(error), normal_rate=rate)
+                )
+
+    def _apply_shared(self, local: LocalBreakerState, event: Input) -> Iterable[Output]:
+        """Apply an event to the shared breaker with compare-and-set. The caller must hold `local.update_lock`."""
+        for _ in range(MAX_CAS_ATTEMPTS):
+            before = local.breaker
+            after, outputs = apply(before, event, self._now(), self._limits)
+            changes = [output for output in outputs if isinstance(output, Changed)]
+            if after == before or self._write(local, after, changes):
+                return outputs
+        log.error("circuit breaker update failed: too many conflicts", dependency=local.breaker.dependency)
+        return ()
+
+    def _write(self, local: LocalBreakerState, after: Breaker, changes: Sequence[Changed]) -> bool:
+        """Store the new state. On a version conflict, or if the database time is unknown, reload and return False."""
+        unsynced = False
+        try:
+            if self._time[0] == NEVER or not self._store.compare_and_set(after, changes, process=self._process):
+                self._reload()
+                return False
+            after = replace(after, version=after.version + 1)
+        except StoreUnavailable as error:
+            self._urgent = unsynced = True
+            log.warning("breaker changed for this process only", dependency=after.dependency, reason=error.reason)
+        self._update_local(local, after, self._clock(), unsynced=unsynced)
+        for change in changes:
+            _log_transition(after.dependency, change.before, change.after, change.why, change.who)
+            if change.after is State.CLOSED and change.before is not State.CLOSED:
+                self._outage_credits.exclude_outage_time(after.dependency, after.troubled_since, self._now())
+        return True
+
+    def _normal_rate(self, local: LocalBreakerState) -> float:
+        """Return the normal call rate.
+
+        It is only saved when a breaker leaves the closed state, so skip it otherwise.
+        """
+        if local.breaker.state is not State.CLOSED:
+            return 0.0
+        try:
+            return self._store.normal_rate(local.breaker.dependency, slot_s=SLOT_S)
+        except StoreUnavailable as error:
+            log.warning("failed to read normal call rate", dependency=local.breaker.dependency, reason=error.reason)
+            return 0.0
+
+    # --- Reading shared state ---
+
+    def _sync_with_store(self) -> None:
+        unsynced_trips = self._unsynced_trips()
+        self._reload()
+        for local, trip in unsynced_trips:
+            with local.update_lock:
+                self._apply_shared(local, trip)
+        self._flush_call_counts()
+        self._outage_credits.apply_due()
+        for local in self._local_states.values():
+            if local.breaker.needs_backlog_check(self._now()):
+                self._check_backlog(local)
+
+    def _reload(self) -> None:
+        """Load all breakers and the current time from the store."""
+        requested_at = self._clock()
+        at, shared = self._store.read()
+        self._time = (at, requested_at)
+        for name, local in self._local_states.items():
+            stored = shared.get(name, Breaker(dependency=name))
+            previous = self._update_local(local, stored, requested_at)
+            if previous is not None and (previous.state, previous.forced) != (stored.state, stored.forced):
+                _log_transition(name, previous.state, stored.state, stored.why, "")
+
+    def _update_local(
+        self, local: LocalBreakerState, breaker: Breaker, requested_at: float, *, unsynced: bool = False
+    ) -> Breaker | None:
+        previous = local.update(breaker, self._clock(), requested_at=requested_at, unsynced=unsynced)
+        self._limited = frozenset(name for name, local in self._local_states.items() if local.breaker.is_limited())
+        self._outliers = frozenset(
+            (name, order_id)
+            for name, local in self._local_states.items()
+            for order_id in outliers(local.breaker.failing)
+        )
+        return previous
+
+    def _unsynced_trips(self) -> list[tuple[LocalBreakerState, Trip]]:
+        """Return a `Trip` for each breaker that opened locally while the store was unavailable."""
+        return [
+            (local, _trip_event(local.breaker, self._random()))
+            for local in self._local_states.values()
+            if local.unsynced and local.breaker.state is State.OPEN
+        ]
+
+    def _check_backlog(self, local: LocalBreakerState) -> None:
+        name = local.breaker.dependency
+        limit = int(local.breaker.rate(self._now(), self._limits) * self._limits.idle_s) + 1
+        backlog = self._store.count_waiting(steps_calling(name, frozenset(Step)), min(limit, 100_000))
+        with local.update_lock:
+            self._apply_shared(local, BacklogMeasured(backlog=backlog))
+
+    def _flush_call_counts(self) -> None:
+        successes = {name: local.take_success_counts(self._slot()) for name, local in self._local_states.items()}
+        calls = {(name, slot): count for name, slots in successes.items() for slot, count in slots.items()}
+        if not calls:
+            return
+        try:
+            self._store.add_call_counts(calls, slot_s=SLOT_S)
+        except StoreUnavailable:
+            for name, slots in successes.items():
+                self._local_states[name].restore_success_counts(slots)
+            raise
+
+    def _now(self) -> datetime:
+        at, requested_at = self._time
+        return at + timedelta(seconds=self._clock() - requested_at)
+
+    def _slot(self) -> int:
+        at, requested_at = self._time
+        return int((at.timestamp() + self._clock() - requested_at) // SLOT_S)
+
+
+def _is_failure(error: Exception | None) -> bool:
+    """Return whether the service failed. A rejection or an expired idempotency key is a valid response."""
+    return error is not None and not isinstance(error, (CommandRefused, KeyExpired))
+
+
+def _is_inconclusive(error: Exception | None) -> bool:
+    """Return whether the error is no sign of an outage: a rate limit, a replayed response or an unconfirmed email.
+
+    An outage restores attempts, which would send further copies of that email.
+    """
+    return isinstance(error, RateLimited) or (
+        isinstance(error, OutcomeUnknown) and (error.remembered or error.may_duplicate)
+    )
+
+
+def _describe_error(error: Exception | None) -> str:
+    return f"{type(error).__name__}: {error}"[:200]
+
+
+def _trip_event(breaker: Breaker, chance: float) -> Trip:
+    return Trip(why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, jitter=chance)
+
+
+def _log_transition(dependency: str, before: State, after: State, reason: str, operator: str) -> None:
+    level = log.info if after is State.CLOSED else log.warning
+    level("breaker", dependency=dependency, before=before.value, after=after.value, reason=reason, who=operator)

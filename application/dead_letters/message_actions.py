@@ -1,0 +1,127 @@
+"""Work out what to store and publish when an operator retries, edits, discards or restores a rejected message.
+
+Each decision appends an event to the dead letter's stream. A retry republishes the message to its recorded origin
+queue. It is rejected if the body is truncated or the queue is unknown (a sender can put any name in a header).
+"""
+
+import ast
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import Any
+
+from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, decision_meta
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
+from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.ports.store import AppendRequest
+from orderwright.domain.dead_letter_events import (
+    MessageDiscarded,
+    MessageEdited,
+    MessageRestored,
+    MessageRetried,
+    dead_letter_stream,
+)
+from orderwright.domain.errors import CommandRefused
+
+Validator = Callable[[Inbound], str]
+"""Validates a message as its consumer would and describes the effect. Raises `CommandRefused` if it is invalid."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MessageRetrier:
+    """Validates and retries messages that came from one of `queues`."""
+
+    queues: Collection[str]
+    validator: Validator
+
+    def plan_retry(self, record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+        """Plan to republish the message to its origin queue."""
+        try:
+            message = self.to_outbound(record)
+        except CommandRefused as error:
+            return Plan(rejection=error.reason)
+        event = MessageRetried(queue=record.origin, by=operator.by, note=operator.reason, at=context.now)
+        request = _append_request(record, event, "retry", context, operator)
+        return Plan(request=request, state=DeadLetterState.RETRIED, message=message, summary=f"sent to {record.origin}")
+
+    def to_outbound(self, record: DeadLetterRecord) -> Outbound:
+        """Build the message to republish. Raises `CommandRefused` if it cannot be resent."""
+        if record.is_erased:
+            raise CommandRefused("the message was erased with a customer's personal data: discard this dead letter")
+        if record.body is None or not record.has_full_body:
+            stored = len(record.body or b"")
+            raise CommandRefused(
+                f"only {stored} of {record.size} message bytes were kept: resubmit it and discard this dead letter"
+            )
+        if record.origin not in self.queues:
+            raise CommandRefused(f"the message came from {record.origin!a}, which is not an Orderwright queue")
+        return Outbound(
+            queue=record.origin,
+            body=record.body,
+            content_type=_content_type(record),
+            message_id=record.message_id or None,
+            correlation_id=_header(record, "correlation-id"),
+            reply_to=_header(record, "reply-to"),
+        )
+
+    def validate(self, record: DeadLetterRecord) -> str:
+        """Describe the effect of resending the message. Raises `CommandRefused` if its consumer would reject it."""
+        message = self.to_outbound(record)
+        return self.validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
+
+
+def plan_discard(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+    """Plan to discard the dead letter."""
+    request = _append_request(
+        record, MessageDiscarded(by=operator.by, note=operator.reason, at=context.now), "discard", context, operator
+    )
+    return Plan(request=request, state=DeadLetterState.DISCARDED, summary="discarded; undo with `dlq restore`")
+
+
+def plan_restore(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+    """Plan to reopen the discarded dead letter."""
+    request = _append_request(
+        record, MessageRestored(by=operator.by, note=operator.reason, at=context.now), "restore", context, operator
+    )
+    return Plan(request=request, state=DeadLetterState.OPEN, summary="reopened")
+
+
+def edit_request(record: DeadLetterRecord, copy: int, context: DecisionContext, operator: Operator) -> AppendRequest:
+    """Build the append request that marks the original as replaced by its edited copy."""
+    event = MessageEdited(copy=copy, by=operator.by, note=operator.reason, at=context.now)
+    return _append_request(record, event, "edit", context, operator)
+
+
+def _append_request(
+    record: DeadLetterRecord,
+    event: Any,  # noqa: ANN401 - any dead-letter event
+    action: str,
+    context: DecisionContext,
+    operator: Operator,
+) -> AppendRequest:
+    """Build a request that appends one event to the dead letter's stream."""
+    stream = dead_letter_stream(record.id)
+    return AppendRequest(
+        lock=stream,
+        expected={stream: context.versions.get(stream, 0)},
+        events=[(stream, event)],
+        meta=decision_meta(record, action, operator),
+    )
+
+
+def _content_type(record: DeadLetterRecord) -> str:
+    """Return the original content type, or JSON for an edited copy."""
+    if record.original_of is not None:
+        return "application/json"
+    content_type = record.headers.get("ow-content-type")
+    try:
+        content_type = (
+            ast.literal_eval(content_type) if isinstance(content_type, str) else record.headers.get("content-type")
+        )
+    except (ValueError, SyntaxError):
+        content_type = None
+    return content_type if isinstance(content_type, str) else "application/octet-stream"
+
+
+def _header(record: DeadLetterRecord, name: str) -> str | None:
+    value = record.headers.get(name)
+    return value if isinstance(value, str) else None

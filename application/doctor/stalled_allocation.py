@@ -1,0 +1,51 @@
+"""Health check that detects a stall in fulfillment planning (stock allocation) and finds its cause.
+
+Planning calls no external service, so no circuit breaker reports it, and a claimed job does not count as overdue. The
+only symptom is that orders are waiting while none has been planned recently.
+"""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.diagnosis import JobDiagnosis
+from orderwright.application.settings.live import EffectiveSettings
+from orderwright.domain.process.jobs import Step
+
+STALL_AFTER_S = 60.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stall:
+    """A planning stall with its cause and remedy. `orders` lists up to 1,000 of the longest-waiting orders."""
+
+    orders: tuple[str, ...]
+    why: str
+    fix: str
+
+
+def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:
+    """Report whether planning is making progress."""
+    if stalled := find_stall(diagnosis, live):
+        yield Finding(check="planning", state="warn", why=stalled.why, fix=stalled.fix)
+    else:
+        yield Finding(check="planning", state="ok", why="stock allocation is not stalled")
+
+
+def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Stall | None:
+    """Return the current stall, or None if an order was planned recently or none has waited long."""
+    backlog = diagnosis.unplanned()
+    if backlog.waited_s <= STALL_AFTER_S or (backlog.planned_s is not None and backlog.planned_s <= STALL_AFTER_S):
+        return None
+    why, fix = "no worker has claimed any of them", "orderwright worker"
+    if Step.ALLOCATE in live().paused:
+        why, fix = "the allocate step is paused", "orderwright settings unset paused --reason ..."
+    elif blocker := diagnosis.blocker():
+        pid, application = blocker
+        why = f"{application or 'a session'} (process {pid}) holds a stock or order lock that they need"
+        fix = f"SELECT pg_terminate_backend({pid});"
+    elif backlog.held:
+        why = f"worker {backlog.holder} has {backlog.held} of them and is not making progress"
+        fix = f"check the log of {backlog.holder}, then restart it"
+    summary = f"planning is stalled, with {backlog.orders} orders waiting for up to {backlog.waited_s:.0f} s: {why}"
+    return Stall(orders=tuple(backlog.long), why=summary, fix=fix)

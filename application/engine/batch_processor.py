@@ -1,0 +1,223 @@
+"""Process a batch of orders: load their state, run their steps and append all resulting events together.
+
+Orders that change stock are processed in a transaction that locks the stock, reads its new events, decides and appends.
+Two workers that allocate the same SKU therefore run in sequence instead of conflicting. Other orders need no lock
+before the append. Orders and stock are cached and updated after each append, so a worker reads an order only once.
+
+The batch is split into smaller parts if much of its stock is uncached or a transaction has failed. Some orders then
+advance immediately, and no part holds its locks for long.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from orderwright.application.engine.order_runner import (
+    AdvanceResult,
+    Inputs,
+    LoadedOrder,
+    RunnerOptions,
+    advance_order,
+    view_of,
+)
+from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.ports.store import (
+    AppendResult,
+    EventStore,
+    LeaseOwner,
+    RecordedEvent,
+    StockStore,
+    StockTransaction,
+    Transaction,
+)
+from orderwright.application.support.failpoints import reach
+from orderwright.domain.process import Policy, steps
+from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.warehouse_selection import Warehouse
+
+MAX_UNCACHED_STREAMS = 200
+MAX_PART_SIZE = 10_000
+
+
+class TransactionalStore(EventStore, Protocol):
+    """An event store with transactions and fast stock reads."""
+
+    @property
+    def stock(self) -> StockStore: ...
+
+    def transaction(self) -> AbstractContextManager[StockTransaction]: ...
+
+
+@dataclass(slots=True)
+class BatchProcessor:
+    """Process batches of orders, caching the orders and stock that they load."""
+
+    store: TransactionalStore
+    policy: Policy
+    warehouses: tuple[Warehouse, ...]
+    orders: dict[str, LoadedOrder] = field(default_factory=dict)
+    stock: StockCache = field(init=False)
+    _max_part_size: int = MAX_PART_SIZE
+    _just_read: frozenset[str] = frozenset()
+
+    def __post_init__(self) -> None:
+        self.stock = StockCache(self.store.stock, self.store.now)
+
+    def process(
+        self, inputs: Mapping[str, Inputs], rules: RunnerOptions
+    ) -> Iterator[list[tuple[AdvanceResult, AppendResult]]]:
+        """Process the inputs and yield the results of each part after it has been committed.
+
+        Raise `StoreUnavailable` if the database fails; the outcome of orders not yet yielded is then unknown.
+        Errors from a corrupt order propagate.
+        """
+        new = [order_id for order_id in inputs if order_id not in self.orders]
+        self._load(new)
+        self._just_read = frozenset(new)
+        stock_streams = {
+            order_id: self._required_stock(order_id, order_inputs, rules) for order_id, order_inputs in inputs.items()
+        }
+        without_stock = {
+            order_id: order_inputs for order_id, order_inputs in inputs.items() if not stock_streams[order_id]
+        }
+        pending = {order_id: order_inputs for order_id, order_inputs in inputs.items() if stock_streams[order_id]}
+        if without_stock:
+            yield self._append(self.store, without_stock, rules, self._context(StockBook({})))
+        while pending:
+            part = self._next_part(pending, stock_streams)
+            yield self._process_with_stock(part, set().union(*(stock_streams[order_id] for order_id in part)), rules)
+            pending = {order_id: order_inputs for order_id, order_inputs in pending.items() if order_id not in part}
+
+    def prefetch_stock(self, order_ids: Iterable[str]) -> None:
+        """Prefetch the stock of orders awaiting authorization, so that authorization and allocation share one append.
+
+        If the read fails, evict that stock and re-raise. The authorization is then recorded without waiting for it.
+        """
+        streams: set[str] = set()
+        for order_id in order_ids:
+            if loaded := self.orders.get(order_id):
+                needed = steps.stock_to_begin(loaded.view, RunKey(order_id, Step.ALLOCATE), self.warehouses)
+                streams |= {stream for stream in needed if stream not in self.stock}
+            if len(streams) > MAX_UNCACHED_STREAMS:
+                break
+        try:
+            self.stock.read(streams)
+        except Exception:
+            self.stock.evict(streams)
+            raise
+
+    def evict(self, order_ids: Iterable[str]) -> None:
+        """Evict these orders from the cache."""
+        for order_id in order_ids:
+            self.orders.pop(order_id, None)
+
+    def clear_caches(self) -> None:
+        """Clear the caches. Required after an outage, because a failover may have lost recent commits."""
+        self.orders.clear()
+        self.stock.clear()
+
+    def reload(self, order_id: str) -> LoadedOrder:
+        """Reload one order from the event store."""
+        return self.reload_many([order_id])[order_id]
+
+    def reload_many(self, order_ids: Sequence[str]) -> dict[str, LoadedOrder]:
+        """Reload these orders from the event store."""
+        self.evict(order_ids)
+        self._load(order_ids)
+        return {order_id: self.orders[order_id] for order_id in order_ids}
+
+    def _load(self, order_ids: Sequence[str]) -> None:
+        if not order_ids:
+            return
+        reach("before_load")
+        events: dict[str, list[RecordedEvent]] = defaultdict(list)
+        for recorded in self.store.read_orders(order_ids):
+            events[_order_of(recorded.stream)].append(recorded)
+        for order_id in order_ids:
+            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy)
+
+    def _required_stock(self, order_id: str, inputs: Inputs, rules: RunnerOptions) -> set[str]:
+        """Return the stock streams to lock for this order.
+
+        For an authorization response, include the stock to allocate only if it is cached. That saves an append without
+        delaying the response.
+        """
+        view = self.orders[order_id].view
+        needed: set[str] = set()
+        for run in inputs.to_start:
+            needed |= steps.stock_to_begin(view, run.key, self.warehouses)
+        for run, response in inputs.responses:
+            if not isinstance(response, Exception):
+                needed |= steps.stock_to_conclude(view, run.key)
+                if run.key.step is Step.AUTHORIZE and rules.carry and Step.ALLOCATE in rules.steps:
+                    planned = steps.stock_to_begin(view, run.key._replace(step=Step.ALLOCATE), self.warehouses)
+                    needed |= planned if all(stream in self.stock for stream in planned) else set()
+        return needed
+
+    def _next_part(self, pending: Mapping[str, Inputs], stock_streams: Mapping[str, set[str]]) -> dict[str, Inputs]:
+        """Return as many leading orders as fit in one transaction. With a warm cache, that is normally all of them."""
+        part: dict[str, Inputs] = {}
+        uncached: set[str] = set()
+        for order_id, order_inputs in pending.items():
+            uncached |= {stream for stream in stock_streams[order_id] if stream not in self.stock}
+            if part and (len(uncached) > MAX_UNCACHED_STREAMS or len(part) >= self._max_part_size):
+                break
+            part[order_id] = order_inputs
+        return part
+
+    def _process_with_stock(
+        self, inputs: Mapping[str, Inputs], streams: set[str], rules: RunnerOptions
+    ) -> list[tuple[AdvanceResult, AppendResult]]:
+        self.stock.read(streams)
+        try:
+            with self.store.transaction() as transaction:
+                book = self.stock.locked_book(transaction, streams, extra_locks=inputs)
+                reach("in_stock_transaction")
+                outcome = self._append(transaction, inputs, rules, self._context(book))
+                reach("before_stock_commit")
+        except BaseException:
+            self.stock.evict(streams)
+            self._max_part_size = max(1, len(inputs) // 2)
+            raise
+        for result, append_result in outcome:
+            if append_result.outcome != "appended":  # the cached stock includes changes that were rejected
+                self.stock.evict(result.append_request.expected)
+        self.stock.mark_committed(streams)
+        self._max_part_size = min(2 * self._max_part_size, MAX_PART_SIZE)
+        return outcome
+
+    def _context(self, book: StockBook) -> Context:
+        return Context(now=self.store.now(), policy=self.policy, warehouses=self.warehouses, stock=book)
+
+    def _append(
+        self, store: EventStore | Transaction, inputs: Mapping[str, Inputs], rules: RunnerOptions, context: Context
+    ) -> list[tuple[AdvanceResult, AppendResult]]:
+        results = [
+            advance_order(self.orders[order_id], order_inputs, context, rules)
+            for order_id, order_inputs in inputs.items()
+        ]
+        reach("before_append")
+        append_results = self._append_changes(store, results, rules.holder)
+        for result, append_result in zip(results, append_results, strict=True):
+            order_id = result.append_request.lock
+            if append_result.outcome == "appended":
+                self.orders[order_id] = result.order
+            else:
+                self.orders.pop(order_id, None)
+        return list(zip(results, append_results, strict=True))
+
+    def _append_changes(
+        self, store: EventStore | Transaction, results: Sequence[AdvanceResult], holder: LeaseOwner
+    ) -> Sequence[AppendResult]:
+        """Append the results. Skip no-op requests of orders loaded after their claim, which need no version check."""
+        idle = [result.append_request.lock in self._just_read and result.append_request.is_noop() for result in results]
+        requests = [result.append_request for result, is_idle in zip(results, idle, strict=True) if not is_idle]
+        append_results = iter(store.append(requests, holder=holder) if requests else ())
+        return [AppendResult(outcome="appended") if is_idle else next(append_results) for is_idle in idle]
+
+
+def _order_of(stream: str) -> str:
+    return stream.partition("-")[2].partition("+")[0]

@@ -1,0 +1,72 @@
+"""The pipeline overview: orders per stage, throughput, jobs per step, breakers and read model lag."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from orderwright.application.breakers.control import BreakerView
+from orderwright.application.doctor.stalled_allocation import Stall
+from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
+from orderwright.application.ports.store import QueryStore
+from orderwright.application.projections.read_models import ProjectionStatus, Rate, ReadModels
+from orderwright.application.support.ttl_cache import TtlCache
+from orderwright.domain.process.jobs import StepQueueStats
+
+LONG_TTL_S, SHORT_TTL_S = 10.0, 2.0
+NORMAL_LAG_S = 10.0
+OPEN = Filter((FilterTerm("state", (DeadLetterState.OPEN.value,)),))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PipelineOverview:
+    now: datetime
+    counts: Mapping[str, int]
+    rates: Sequence[Rate]
+    steps: Sequence[StepQueueStats]
+    oldest_due_s: float
+    behind_s: float
+    dead_letters: int
+    breakers: Sequence[BreakerView]
+    stall: Stall | None
+
+
+class PipelineQuery:
+    """Caches its expensive parts for a few seconds, because every open dashboard polls it."""
+
+    def __init__(
+        self,
+        *,
+        store: QueryStore,
+        models: ReadModels,
+        dead_letters: DeadLetterStore,
+        breakers: Callable[[], Sequence[BreakerView]],
+        projections: Callable[[], Sequence[ProjectionStatus]],
+        stall: Callable[[], Stall | None],
+    ) -> None:
+        self._store = store
+        self._models = models
+        self._dead_letters = dead_letters
+        self._steps = TtlCache(SHORT_TTL_S, store.by_step)
+        self._breakers = TtlCache(SHORT_TTL_S, breakers)
+        self._projections = TtlCache(LONG_TTL_S, projections)
+        self._stall = stall
+
+    def overview(self, *, minutes: int) -> PipelineOverview:
+        """Return the current state, with rates for the last `minutes`."""
+        steps = self._steps()
+        return PipelineOverview(
+            now=self._store.now(),
+            counts=self._models.counts(),
+            rates=self._models.rates(minutes),
+            steps=steps,
+            oldest_due_s=max((step.oldest_due_s for step in steps), default=0.0),
+            behind_s=self.behind_s(),
+            dead_letters=self._dead_letters.count(OPEN),
+            breakers=self._breakers(),
+            stall=self._stall(),
+        )
+
+    def behind_s(self) -> float:
+        """Return the lag of the slowest read model, or 0 if it is normal."""
+        lag_s = max(model.lag_s for model in self._projections() if model.built_in)
+        return lag_s if lag_s > NORMAL_LAG_S else 0.0

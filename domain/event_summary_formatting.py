@@ -1,0 +1,23 @@
+"""Formatting helpers for the one-line event descriptions in an order's timeline."""
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.values import Units
+
+
+def format_time(at: datetime) -> str:
+    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+
+
+def format_count(number: int, noun: str) -> str:
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def format_units(units: Iterable[Units]) -> str:
+    return ", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in units) or "nothing"
+
+
+def format_origin(warehouse: str) -> str:
+    return f"from {warehouse}" if warehouse else "(digital, no shipping)"

@@ -1,0 +1,122 @@
+"""Types for the job queue. A run is one job: the execution of one step for one order.
+
+A run is identified by order, step, part and ordinal. `part` is the fulfillment number, or 0 for the whole order.
+`ordinal` distinguishes repetitions, such as a second authorization. It is derived from the events, so scheduling the
+same run twice yields one row. A timer is a run with a future due time.
+
+`Step` holds the stored names; `steps/definitions.py` defines each step.
+"""
+
+from datetime import datetime
+from enum import StrEnum
+from typing import NamedTuple
+
+from orderwright.domain.id_encoding import decode_id
+
+
+class Step(StrEnum):
+    """The steps of the order pipeline."""
+
+    RISK = "risk"
+    AUTHORIZE = "authorize"
+    ALLOCATE = "allocate"
+    LABEL = "label"
+    PICK = "pick"
+    SHIP = "ship"
+    STAND_DOWN = "stand_down"
+    HAND_OVER = "hand_over"
+    CAPTURE = "capture"
+    DELIVER = "deliver"
+    NOTIFY = "notify"
+    CANCEL = "cancel"
+    VOID = "void"
+    REFUND = "refund"
+    REFUND_LABEL = "refund_label"
+    SYNC = "sync"
+    EXPIRE = "expire"
+    CLOSE = "close"
+
+    __hash__ = str.__hash__  # steps are hashed very often, and Enum.__hash__ is slow pure Python
+
+
+class RunKey(NamedTuple):
+    """The identity of a run. A tuple for speed: processing an order hashes hundreds of keys."""
+
+    order_id: str
+    step: Step
+    part: int = 0
+    ordinal: int = 1
+
+    def __str__(self) -> str:
+        return f"{decode_id(self.order_id)}/{self.step}/{self.part}/{self.ordinal}"
+
+
+class DesiredRun(NamedTuple):
+    """A run that should be in the job queue. If `due` is None, it is due immediately."""
+
+    key: RunKey
+    due: datetime | None = None
+
+
+class Run(NamedTuple):
+    """A run claimed by a worker.
+
+    `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
+    that died while holding the run. `failing_since` is the first failure that counts toward the retry deadline.
+    """
+
+    key: RunKey
+    attempts: int
+    epoch: int
+    crashes: int = 0
+    failing_since: datetime | None = None
+
+
+# --- records for inspecting the job queue, identical for every storage adapter ---
+
+
+class RunRow(NamedTuple):
+    """A row of the job queue.
+
+    `wake_at` is when the next wake-up should be sent. `parked_on` is the service whose circuit breaker deferred the run
+    when it was last claimed.
+    """
+
+    key: RunKey
+    state: str
+    attempts: int
+    due_at: datetime
+    wake_at: datetime
+    holder: int | None
+    epoch: int | None
+    last_error: str | None
+    crashes: int = 0
+    parked_on: str | None = None
+
+
+class StepQueueStats(NamedTuple):
+    """Job queue counts for one step. `oldest_due_s` is how long the oldest due run has waited, in seconds."""
+
+    step: Step
+    due: int
+    running: int
+    later: int
+    dead: int
+    oldest_due_s: float
+
+
+class DeadLetter(NamedTuple):
+    """A failed run or message for an operator to review. The record is kept after a retry."""
+
+    id: int
+    kind: str
+    order_id: str | None
+    step: str | None
+    part: int | None
+    ordinal: int | None
+    attempts: int
+    reason: str
+    origin: str
+    body: bytes | None
+    first_tried_at: datetime | None
+    died_at: datetime

@@ -1,0 +1,27 @@
+"""Find an order's pending calls to external services: those that were started and have no recorded result."""
+
+from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.order_view import (
+    OrderView,
+    fulfillment_number,
+)
+
+
+def awaited(view: OrderView) -> tuple[str, ...]:
+    """Return the idempotency keys of the pending calls. A cancellation waits for their results."""
+    payment = (view.payment.open.key,) if view.payment.open else ()
+    return payment + tuple(parcel.open_key for _, parcel in sorted(view.fulfillments.items()) if parcel.open)
+
+
+def is_open(view: OrderView, key: RunKey) -> bool:
+    """Return whether this run has started an external call whose result is not recorded."""
+    if operation := view.payment.open:
+        open_run = RunKey(
+            view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal
+        )
+        if open_run == key:
+            return True
+    parcel = view.fulfillments.get(key.part)
+    if parcel is None or parcel.open is None:
+        return False
+    return (key.step, key.ordinal) == (Step(parcel.open), parcel.open_ordinal())

@@ -1,0 +1,143 @@
+"""The allocation step: split an order across warehouses, allocate stock and backorder the rest.
+
+Digital products need no stock, so the step puts them in a separate fulfillment that is delivered immediately.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import stock as stocks
+from orderwright.domain.order import CancelReason, Order
+from orderwright.domain.process import warehouse_selection
+from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.order_view import OrderView, fulfillment_id, stock_stream
+from orderwright.domain.process.scheduling import release_date
+from orderwright.domain.process.steps.context import (
+    Changes,
+    Context,
+    StepResult,
+    by_sku,
+    on_fulfillment,
+    on_order,
+    on_stocks,
+    require_placed,
+)
+from orderwright.domain.values import Units
+
+
+def stock_to_allocate(view: OrderView, warehouses: Sequence[warehouse_selection.Warehouse]) -> set[str]:
+    """Return the stock streams of the order's backorders, and of its unplanned SKUs at every warehouse."""
+    skus = {units.sku for units in split_physical_and_digital(view.order)[0]}
+    return backordered_stock(view) | {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
+
+
+def backordered_stock(view: OrderView) -> set[str]:
+    """Return the stock streams in which the order has backorders."""
+    return {stock_stream(backorder.warehouse, backorder.units.sku) for backorder in view.order.backorders}
+
+
+def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult:
+    placed, order = require_placed(view), view.order
+    if order.holds:
+        return _pause_backorders(view, context)
+    if (due := release_date(view)) and context.now < due:
+        return StepResult(again_after=due - context.now)
+    demand, digital = split_physical_and_digital(order)
+    warehouses = warehouse_selection.rank_warehouses(context.warehouses, placed.country)
+    available = {
+        (warehouse.id, sku): context.stock[stock_stream(warehouse.id, sku)].available_to(key.order_id)
+        for warehouse in warehouses
+        for sku in {units.sku for units in demand}
+    }
+    plan = warehouse_selection.plan(demand, available, warehouses, placed.policy)
+    if not plan.parcels and not plan.missing and order.plans and plan.backorders == order.backorders:
+        return _wait_for_stock(view, context)
+    parts = (*plan.parcels, ("", digital)) if digital else plan.parcels
+    number = max(view.fulfillments, default=0)
+    assignments = tuple(
+        orders.Assignment(
+            fulfillment_id=fulfillment_id(key.order_id, number + offset), warehouse=warehouse, units=units
+        )
+        for offset, (warehouse, units) in enumerate(parts, start=1)
+    )
+    command = orders.PlanFulfillment(
+        assignments=assignments, backorders=plan.backorders, missing=plan.missing, at=context.now
+    )
+    changes = on_order(view, command)
+    for assignment in assignments:
+        changes += create_parcel(
+            view, assignment, context.policy.sender if assignment.warehouse else "carrier", context
+        )
+    return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
+
+
+def _pause_backorders(view: OrderView, context: Context) -> StepResult:
+    """Keep a held order's queue positions, but let later orders use the stock."""
+    paused = tuple(replace(b, units=replace(b.units, quantity=0)) for b in view.order.backorders)
+    command = orders.PlanFulfillment(assignments=(), backorders=paused, missing=(), at=context.now)
+    return StepResult(changes=on_order(view, command) + update_backorders(view, paused, context))
+
+
+def split_physical_and_digital(order: Order) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+    """Split the units to plan into physical and digital units."""
+    units = order.to_plan()
+    digital = {line.number for line in order.placed.lines if line.digital} if order.placed else ()
+    if not digital:
+        return units, ()
+    return tuple([item for item in units if item.line not in digital]), tuple(
+        [item for item in units if item.line in digital]
+    )
+
+
+def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
+    since = view.order.short_since
+    if since is None or context.now < since + context.policy.backorder_wait:
+        return StepResult(again_after=context.policy.backorder_recheck)
+    command = orders.RequestCancellation(
+        reason=CancelReason.INVENTORY,
+        note="out of stock for too long",
+        by="backorder",
+        at=context.now,
+        handed_over=view.handed_over(),
+    )
+    return StepResult(changes=on_order(view, command))
+
+
+def create_parcel(
+    view: OrderView, assignment: orders.Assignment, sender: fulfillments.Sender, context: Context
+) -> Changes:
+    """Create a fulfillment and allocate its stock."""
+    number = int(assignment.fulfillment_id.rpartition("+")[2])
+    create = fulfillments.Create(
+        fulfillment_id=assignment.fulfillment_id,
+        order_id=view.order_id,
+        warehouse=assignment.warehouse,
+        units=assignment.units,
+        at=context.now,
+        sender=sender,
+    )
+    changes = on_fulfillment(view, number, create)
+    if not assignment.warehouse:
+        return changes
+    allocations = []
+    for sku, quantity in sorted(by_sku(assignment.units).items()):
+        allocate = stocks.Allocate(fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity)
+        allocations.append((stock_stream(assignment.warehouse, sku), allocate))
+    return changes + on_stocks(context, allocations)
+
+
+def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
+    """Update the stock's backorder queues to match the plan."""
+    quantities = Counter[str]()
+    for backorder in backorders:
+        quantities[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
+    withdrawn = {stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - quantities.keys()
+    commands: list[tuple[str, stocks.StockCommand]] = []
+    for stream in sorted(withdrawn | quantities.keys()):
+        command = stocks.Backorder(order_id=view.order_id, quantity=quantities[stream])
+        commands.append((stream, stocks.Leave(order_id=view.order_id) if stream in withdrawn else command))
+    return on_stocks(context, commands)

@@ -1,0 +1,152 @@
+"""Convert the application settings into configuration for workers, circuit breakers, retries and timers."""
+
+import os
+import socket
+from collections.abc import Mapping
+from datetime import timedelta
+from pathlib import Path
+from typing import Literal
+
+from orderwright.application.breakers.model import Limits
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
+from orderwright.application.settings.live import EffectiveSettings
+from orderwright.application.settings.model import Settings, load
+from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.process import Policy
+from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
+
+CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
+
+
+def worker_settings(
+    effective: EffectiveSettings, name: str, steps: frozenset[Step] = frozenset(Step)
+) -> WorkerSettings:
+    """Build a step worker's configuration."""
+    settings = effective.settings
+    return WorkerSettings(
+        name=name,
+        steps=steps,
+        paused=effective.paused,
+        batch=settings.batch,
+        in_flight=settings.in_flight,
+        threads=settings.call_threads,
+        lease=timedelta(seconds=settings.lease_s),
+        sweep=timedelta(seconds=settings.sweep_s),
+        grace=timedelta(seconds=settings.grace_s),
+        stuck_after=timedelta(seconds=settings.stuck_s),
+        policy=policy(settings),
+        retry=retries(settings),
+        retry_share=settings.retry_share,
+        call_limit=timedelta(seconds=_max_calls(settings) * settings.call_deadline_s + CALL_GRACE_S),
+        service_limits=_service_limits(settings),
+        warehouses=warehouses(settings),
+    )
+
+
+def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
+    """Return the limits for SMTP, whose servers reply slowly and allow few connections."""
+    if not settings.mail_service.startswith("smtp"):
+        return {}
+    return {"mail": ServiceLimit(threads=settings.mail_connections, timeout_s=settings.mail_timeout_s + CALL_GRACE_S)}
+
+
+def _max_calls(settings: Settings) -> int:
+    """Return the most calls that one operation makes, including its status lookup, which takes several with Stripe."""
+    return 7 if settings.payment_service == "stripe" else 2
+
+
+def breaker_limits(settings: Settings) -> Limits:
+    """Build the circuit breaker thresholds. A probe permit outlasts a status lookup plus the request."""
+    return Limits(
+        failure_rate=settings.breaker_failure_rate,
+        minimum_calls=settings.breaker_minimum_calls,
+        window_calls=max(100, settings.breaker_minimum_calls),
+        window_s=settings.breaker_window_s,
+        slow_s=settings.breaker_slow_call_s,
+        slow_rate=settings.breaker_slow_rate,
+        open_s=settings.breaker_open_s,
+        open_cap_s=max(settings.breaker_open_s, settings.breaker_open_cap_s),
+        permits=settings.breaker_probes,
+        permit_s=(_max_calls(settings) + 1) * settings.call_deadline_s,
+        slow_services={name: limit.timeout_s for name, limit in _service_limits(settings).items()},
+        release_factor=settings.breaker_release_factor,
+        release_floor=settings.breaker_release_floor,
+    )
+
+
+def retries(settings: Settings) -> RetryTable:
+    """Build the default retry policy and its overrides."""
+    common = RetryPolicy(
+        attempts=settings.attempts,
+        base_s=settings.backoff_s,
+        cap_s=settings.backoff_cap_s,
+        deadline_s=settings.give_up_after_s,
+    )
+    overrides = {
+        name: RetryPolicy(
+            attempts=rule.attempts or common.attempts,
+            base_s=rule.backoff_s or common.base_s,
+            cap_s=rule.backoff_cap_s or common.cap_s,
+            deadline_s=rule.give_up_after_s or common.deadline_s,
+        )
+        for name, rule in settings.retries.items()
+    }
+    return RetryTable(default=common, overrides=overrides)
+
+
+def settings_of(file: Path) -> Settings:
+    """Load settings from one file, ignoring environment variables."""
+    return load(environment={}, file=file)[0]
+
+
+PREPAID_TOKEN_PREFIXES = ("pi_", "cs_")
+"""Prefixes of the Stripe IDs for payments already made at the shop's checkout."""
+
+
+def policy(settings: Settings) -> Policy:
+    """Build the process manager's timeouts and business rules."""
+    return Policy(
+        key_window=timedelta(seconds=_key_window_s(settings)),
+        backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
+        consolidation_window=timedelta(seconds=settings.consolidation_window_s),
+        backorder_wait=timedelta(seconds=settings.backorder_wait_s),
+        payment_answer=timedelta(seconds=settings.payment_update_timeout_s),
+        one_capture=settings.one_capture,
+        amount_steps=_amount_steps(settings),
+        cancel_unpaid=settings.unpaid_remainder == "cancel",
+        letters=settings.optional_emails,
+        sender=_SENDERS.get(settings.warehouse_service, "service"),
+        pick_within=timedelta(seconds=settings.pick_within_s),
+        unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
+        sync_payments=settings.sync_payments or settings.payment_service == "stripe",
+        paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),
+    )
+
+
+def _amount_steps(settings: Settings) -> tuple[tuple[str, int], ...]:
+    if settings.payment_service != "stripe":
+        return ()
+    from orderwright.infrastructure.gateways.stripe.amount_conversion import amount_increment
+
+    return tuple((currency, step) for currency in EXPONENTS if (step := amount_increment(currency)) > 1)
+
+
+def _key_window_s(settings: Settings) -> float:
+    """Return the idempotency key lifetime, capped at one day for Stripe (/api/idempotent_requests)."""
+    max_s = 86_400.0 if settings.payment_service == "stripe" else settings.gateway_key_window_s
+    return min(settings.gateway_key_window_s, max_s)
+
+
+_SENDERS: Mapping[str, Literal["carrier", "person"]] = {"": "carrier", "manual": "person"}
+
+
+def warehouses(settings: Settings) -> tuple[Warehouse, ...]:
+    """Return the warehouses in order of preference."""
+    return tuple(Warehouse(id=warehouse.id, countries=warehouse.countries) for warehouse in settings.warehouses)
+
+
+def default_name(role: str) -> str:
+    """Return a readable process name: role@host:pid."""
+    return f"{role}@{socket.gethostname()}:{os.getpid()}"

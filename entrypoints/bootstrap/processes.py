@@ -1,0 +1,177 @@
+"""Build the long-running processes (roles): step worker, order intake, dead-letter consumer, projector and relay.
+
+Each accepts a heartbeat, which its main loop updates for liveness checks.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.ports.messaging import Inbound
+from orderwright.application.settings.live import EffectiveSettings
+from orderwright.application.support.health import HeartbeatPort
+from orderwright.domain.process.jobs import Step
+from orderwright.entrypoints.bootstrap.durability import log_durability
+from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
+from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE
+from orderwright.entrypoints.bootstrap.services import payment_validator
+from orderwright.entrypoints.bootstrap.worker_process import WorkerRole, worker_role
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
+from orderwright.infrastructure.messaging.hardening import accept_all
+from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
+from orderwright.workers.projector.projector import Projector
+from orderwright.workers.relay.partition_assignment import RelayAssigner
+from orderwright.workers.relay.relay import Relay
+
+if TYPE_CHECKING:
+    from orderwright.application.intake.accept import Intake
+    from orderwright.entrypoints.bootstrap.runtime import Runtime
+    from orderwright.infrastructure.gateways.router import GatewayRouter
+    from orderwright.workers.intake.consumer import IntakeConsumer
+
+
+def step_worker(
+    runtime: "Runtime",
+    steps: Iterable[Step] = tuple(Step),
+    *,
+    name: str | None = None,
+    gateways: "GatewayRouter | None" = None,
+    heartbeat: HeartbeatPort | None = None,
+) -> WorkerRole:
+    """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
+    log_durability(runtime.storage.durability())
+    steps, inbox = set(steps), None
+    if Step.AUTHORIZE in steps:  # step lists written for earlier releases do not name `sync`
+        steps.add(Step.SYNC)
+    if gateways is None and runtime.settings.payment_service == "stripe" and Step.SYNC in steps:
+        from orderwright.entrypoints.bootstrap.webhook_process import inbox_processor
+
+        inbox = inbox_processor(runtime, poll_provider=True)
+    gateways = gateways or runtime.gateway.router(runtime.storage.store().payment_bindings)
+    return worker_role(
+        name or default_name("worker"),
+        steps,
+        live=runtime.live_settings.watcher(),
+        store=runtime.storage.store(),
+        gateways=DecryptingGateway(gateways, runtime.storage.key_store()),
+        cooperative_services=gateways.cooperative_services,
+        broker=runtime.messaging.broker(),
+        send_wakeups=runtime.messaging.wakeup_sender(),
+        breakers=runtime.breakers.breakers("worker"),
+        rates=runtime.breakers.call_rates(),
+        inbox=inbox,
+        heartbeat=heartbeat,
+    )
+
+
+def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[], object] = lambda: None) -> "Intake":
+    """Build the service that accepts new orders."""
+    from orderwright.application.intake.accept import Intake
+
+    runtime.storage.durability()
+    live = runtime.live_settings.watcher()
+    return Intake(
+        runtime.storage.store(),
+        _unpaused_wake_ups(runtime),
+        runtime.policy(),
+        key_store=runtime.storage.key_store(),
+        actor=actor,
+        is_open=lambda: live.current().intake_open,
+        check_payable=payment_validator(runtime.settings),
+        before_storing=before_storing,
+        zone=runtime.settings.zone,
+    )
+
+
+def intake_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None) -> "IntakeConsumer":
+    """Build the consumer for orders submitted through the broker."""
+    from orderwright.workers.intake.consumer import IntakeConsumer
+    from orderwright.workers.intake.replies import ReplySender
+
+    log_durability(runtime.storage.durability())
+    broker, live = runtime.messaging.broker_with_queues(), runtime.live_settings.watcher()
+    replies, dlq_publisher = broker.publisher(), broker.publisher()
+    runtime.on_close(replies.close)
+    runtime.on_close(dlq_publisher.close)
+    dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
+
+    def reject(inbound: Inbound, reason: str) -> None:
+        """Reject a message. One that exceeded the delivery limit may have been accepted, so it gets no reply."""
+        (dead_letter if inbound.deliveries > dead_letter.give_up_after else role.reject)(inbound, reason)
+
+    consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=reject, prefetch=100)
+    role = IntakeConsumer(
+        consumer,
+        intake(runtime, "broker"),
+        ReplySender(replies),
+        dead_letter,
+        is_open=lambda: live.current().intake_open,
+        heartbeat=heartbeat,
+    )
+    return role
+
+
+def dead_letter_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None) -> DeadLetterConsumer:
+    """Build the consumer that encrypts and stores the broker's dead letters."""
+    runtime.storage.key_store()
+    broker = runtime.messaging.broker_with_queues()
+    consumer = broker.consumer([DEAD_QUEUE], on_unreadable=requeue, check=accept_all)
+    publisher = broker.publisher()
+    runtime.on_close(publisher.close)
+    return DeadLetterConsumer(
+        consumer,
+        runtime.storage.dead_letters().add,
+        publisher.delete_abandoned_queues,
+        check_signature=broker.dead_letter_signature_error,
+        heartbeat=heartbeat,
+    )
+
+
+def projector(
+    runtime: "Runtime", *, partitions: int | None = None, heartbeat: HeartbeatPort | None = None
+) -> Projector:
+    """Build a projector. `partitions`, if given, changes the partition count of every read model."""
+    projections = runtime.storage.projections()
+    if partitions is not None:
+        projections.partition(partitions)
+    return projections.projector(runtime.coordination.leases("projector"), heartbeat, runtime.storage.append_listener())
+
+
+def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: HeartbeatPort | None = None) -> Relay:
+    """Build a relay, which sends wake-ups for due jobs. `partitions`, if given, changes the partition count."""
+    store, wake_ups, breakers = (
+        runtime.storage.store(),
+        runtime.messaging.wake_ups(),
+        runtime.breakers.breakers("relay"),
+    )
+    if partitions is not None:
+        store.set_partitions("relay", partitions)
+    assigner = RelayAssigner(runtime.coordination.leases("relay"), lambda: store.partitions("relay"))
+    role = Relay(
+        store,
+        wake_ups.send,
+        wake_ups.backlog,
+        breakers=breakers,
+        assignment=assigner,
+        listener=runtime.storage.append_listener(),
+        heartbeat=heartbeat,
+    )
+
+    def apply_settings(effective: EffectiveSettings) -> None:
+        breakers.set_limits(breaker_limits(effective.settings))
+        role.pause(effective.paused)
+
+    runtime.live_settings.watcher().on_change(apply_settings)
+    return role
+
+
+def _unpaused_wake_ups(runtime: "Runtime") -> SendWakeUps:
+    """Return a wake-up sender that skips paused steps. The relay wakes their jobs when the pause ends."""
+    send_wakeups, live = runtime.messaging.wakeup_sender(), runtime.live_settings.watcher()
+
+    def unpaused(pairs: Iterable[tuple[str, str]]) -> None:
+        paused = live.current().paused
+        send_wakeups([pair for pair in pairs if pair[0] not in paused])
+
+    return unpaused

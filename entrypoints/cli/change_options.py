@@ -1,0 +1,79 @@
+"""Options and output shared by the CLI commands that change orders or stock."""
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.domain.id_encoding import decode_id
+from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
+from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.operator_identity import current_actor
+
+if TYPE_CHECKING:
+    from orderwright.application.commands.command import OrderCommand
+    from orderwright.application.commands.result import CommandResult
+
+Note = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
+Key = Annotated[
+    str,
+    typer.Option(
+        "--key", "--command-id", help="idempotency key, such as ticket-17: a repeat has no effect", show_default=False
+    ),
+]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]
+
+
+def checked_id(text: str, name: str = "ORDER") -> str:
+    """Return an ID as the shop spells it. Raises `Usage` if it is malformed."""
+    return decode_id(parse_id(text, name))
+
+
+def parse_lines(options: list[str] | None) -> list[tuple[int, int]] | None:
+    """Parse `--line LINE:QUANTITY` options. Return None if there are none."""
+    lines = []
+    for text in options or ():
+        number, _, quantity = text.partition(":")
+        if not (number.isdecimal() and quantity.isdecimal() and int(number) and int(quantity)):
+            raise Usage(f"--line {text}: write 2:1 for one unit of line 2; lines count from 1")
+        lines.append((int(number), int(quantity)))
+    return lines or None
+
+
+def execute(cli: Cli, command: "OrderCommand", *, key: str, dry_run: bool) -> int:
+    """Run a command, print its result and return the exit code."""
+    with cli.runtime() as runtime:
+        result = runtime.handler(dry_run=dry_run).execute(command, actor=current_actor(), key=key, dry_run=dry_run)
+    return report(cli, command.order_id, result, dry_run=dry_run)
+
+
+def report(cli: Cli, subject: str, result: "CommandResult", *, dry_run: bool, duplicate: str = "") -> int:
+    """Print a result and return the exit code."""
+    if result.effect.parcel:
+        subject += f" parcel {result.effect.parcel}"
+    if result.effect.refund_number:
+        subject += f": refund {result.effect.refund_number}"
+    cli.echo(f"{'dry run: ' if dry_run else ''}{subject}: {describe(result, duplicate)}")
+    return REFUSED if result.status == "too_late" else OK
+
+
+def describe(result: "CommandResult", duplicate: str = "") -> str:
+    """Describe a result on one line. `duplicate` replaces the default text for a repeated key."""
+    events = ", ".join(dict.fromkeys(result.events))
+    match result.status:
+        case "too_late":
+            reason = result.refusal or "everything has already shipped"
+            return f"too late, {reason}" + (f" ({events})" if events else "")
+        case "duplicate":
+            text = duplicate or "already done with this key, nothing to do"
+        case "no_change":
+            text = "nothing to do"
+        case _:
+            text = f"{events} ({result.effect})" if str(result.effect) else events
+    if result.effect.unbilled:
+        text += "; correct the stock (orderwright stock adjust) and recall the parcel"
+    if result.effect.owed:
+        text += "; the amount owed is not paid automatically (orderwright attention list)"
+    if result.awaited:
+        text += f"; waiting for the outcome of {', '.join(result.awaited)}"
+    return text

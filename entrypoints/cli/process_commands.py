@@ -1,0 +1,139 @@
+"""Commands for the long-running processes (roles): worker, relay, projector, intake and dlq-consumer.
+
+The first SIGTERM or SIGINT starts a graceful shutdown. A second one exits immediately.
+"""
+
+from typing import TYPE_CHECKING, Annotated, Protocol
+
+import typer
+
+from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command, setting
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
+from orderwright.entrypoints.cli.thread_errors import exit_on_thread_error
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from orderwright.application.support.health import HeartbeatPort
+    from orderwright.domain.process.jobs import Step
+    from orderwright.entrypoints.bootstrap import Runtime
+
+WORKER_OPTIONS = {
+    **GATEWAY_OPTIONS,
+    "call_threads": setting("--threads", int, "concurrent calls per external service", "ORDERWRIGHT_CALL_THREADS"),
+    "batch": setting("--batch", int, "maximum orders per database append", "ORDERWRIGHT_BATCH"),
+    "grace_s": setting("--drain-timeout", float, "seconds to finish after SIGTERM", "ORDERWRIGHT_GRACE_S"),
+}
+Partitions = Annotated[
+    int | None,
+    typer.Option(min=1, max=64, help="number of partitions to divide among all processes that run this command"),
+]
+WithParent = Annotated[bool, typer.Option("--with-parent", hidden=True, help="stop when standard input is closed")]
+
+
+class Role(Protocol):
+    """A long-running process. `run` blocks until `stop` is called, and returns False if shutdown timed out."""
+
+    def run(self) -> bool | None: ...
+
+    def stop(self) -> None: ...
+
+
+def serve(cli: Cli, name: str, create_role: "Callable[[Runtime, HeartbeatPort], Role]", *, with_parent: bool) -> int:
+    """Run a role until it stops, and return the exit code."""
+    with stopping() as stopper:
+        if with_parent:
+            stop_with_parent()
+        with cli.runtime() as runtime:
+            heartbeat = runtime.heartbeat(name)
+            role = create_role(runtime, heartbeat)
+            stopper.on_stop(heartbeat.drain)
+            stopper.on_stop(role.stop)
+            with exit_on_thread_error():
+                finished = role.run()
+    return FAILED if finished is False else 0
+
+
+@command(app, "worker", settings=WORKER_OPTIONS)
+def worker(
+    cli: Cli,
+    steps: Annotated[str, typer.Option(help="comma-separated steps to run (default: all)")] = "",
+    name: Annotated[str | None, typer.Option(help="worker name in logs and the job queue")] = None,
+    *,
+    with_parent: WithParent = False,
+) -> int:
+    """Process orders: claim due jobs, call external services and store the resulting events."""
+    selected_steps = _parse_steps(steps)
+    from orderwright.entrypoints.bootstrap import processes
+
+    return serve(
+        cli,
+        "worker",
+        lambda runtime, heartbeat: processes.step_worker(runtime, selected_steps, name=name, heartbeat=heartbeat),
+        with_parent=with_parent,
+    )
+
+
+@command(app, "relay")
+def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
+    """Schedule retries and timers, and resend wake-ups for unclaimed jobs."""
+    from orderwright.entrypoints.bootstrap import processes
+
+    return serve(
+        cli,
+        "relay",
+        lambda runtime, heartbeat: processes.relay(runtime, partitions=partitions, heartbeat=heartbeat),
+        with_parent=with_parent,
+    )
+
+
+@command(app, "projector")
+def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
+    """Keep the read models up to date."""
+    from orderwright.entrypoints.bootstrap import processes
+
+    return serve(
+        cli,
+        "projector",
+        lambda runtime, heartbeat: processes.projector(runtime, partitions=partitions, heartbeat=heartbeat),
+        with_parent=with_parent,
+    )
+
+
+@command(app, "intake")
+def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
+    """Accept orders from the broker queue `ow_orders`."""
+    from orderwright.entrypoints.bootstrap import processes
+
+    return serve(
+        cli,
+        "intake",
+        lambda runtime, heartbeat: processes.intake_consumer(runtime, heartbeat=heartbeat),
+        with_parent=with_parent,
+    )
+
+
+@command(app, "dlq-consumer")
+def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
+    """Store the broker's dead letters in the database."""
+    from orderwright.entrypoints.bootstrap import processes
+
+    return serve(
+        cli,
+        "keeper",
+        lambda runtime, heartbeat: processes.dead_letter_consumer(runtime, heartbeat=heartbeat),
+        with_parent=with_parent,
+    )
+
+
+def _parse_steps(text: str) -> "list[Step]":
+    from orderwright.domain.process.jobs import Step
+
+    names = [name.strip() for name in text.split(",") if name.strip()]
+    steps = {step.value: step for step in Step}
+    for name in names:
+        if name not in steps:
+            raise Usage(f"unknown step {name!r}; choose from {', '.join(steps)}")
+    return [steps[name] for name in names] or list(Step)

@@ -1,0 +1,71 @@
+"""Share one embedded server between all processes that use a data directory. The last one to exit stops it.
+
+Each process holds a shared lock on `users.lock`, which the kernel releases even after a crash. If the last process is
+killed, the watchdog in `guard.py` acquires the lock and stops the server.
+"""
+
+import fcntl
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from orderwright.infrastructure.embedded import guard
+from orderwright.infrastructure.embedded.server import EmbeddedPostgres
+
+_STOP_SCRIPT = (
+    "import sys, pathlib; from orderwright.infrastructure.embedded import shared_server; "
+    "shared_server.stop_left_behind(pathlib.Path(sys.argv[1]) / 'postgres')"
+)
+
+
+def stop_left_behind(directory: Path) -> None:
+    """Stop a server that a killed process left running."""
+    server = EmbeddedPostgres(directory)
+    if directory.exists() and server.status().pid is not None:
+        server.start()
+        server.stop()
+
+
+@contextmanager
+def embedded_server(data_dir: Path) -> Iterator[EmbeddedPostgres]:
+    """Yield the data directory's running server. On exit, stop it unless another process is still using it."""
+    data_dir.mkdir(parents=True, exist_ok=True)
+    server = EmbeddedPostgres(data_dir / "postgres")
+    with (data_dir / "users.lock").open("ab") as users_lock:
+        fcntl.flock(users_lock, fcntl.LOCK_SH)
+        try:
+            server.start()
+            if server.owns:
+                _start_watchdog(data_dir)
+            yield server
+        finally:
+            with (data_dir / "leaving.lock").open("ab") as exit_lock:  # serialize exits, so that one process is last
+                fcntl.flock(exit_lock, fcntl.LOCK_EX)
+                if _is_last_user(users_lock.fileno()):
+                    server.start()
+                    server.stop()
+                else:
+                    fcntl.flock(users_lock, fcntl.LOCK_SH)  # if the watchdog took the lock, wait for it to finish
+                fcntl.flock(users_lock, fcntl.LOCK_UN)
+
+
+def _start_watchdog(data_dir: Path) -> None:
+    command = [sys.executable, "-I", "-S", guard.__file__, str(data_dir.absolute()), _STOP_SCRIPT]
+    subprocess.run(
+        command,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
+        check=True,
+    )
+
+
+def _is_last_user(users_lock: int) -> bool:
+    try:
+        fcntl.flock(users_lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True

@@ -1,0 +1,70 @@
+"""Decide which Stripe objects belong to this installation, and to which of its orders.
+
+Several installations with the same order IDs can share a Stripe account, so idempotency keys and metadata carry the
+installation ID. Within an installation, the database decides who owns a payment: Stripe's metadata has no
+compare-and-set, so two orders could both find it untagged.
+"""
+
+from collections.abc import Mapping
+
+from orderwright.application.ports.payment_bindings import InstallationRecord, PaymentBindings
+from orderwright.application.support.greenlets import run_blocking
+from orderwright.domain import id_encoding
+from orderwright.domain.errors import StoreUnavailable, Transient
+from orderwright.domain.outside import CapturePayment, RefundPayment, Refused, VoidPayment
+from orderwright.domain.reconciliation.ledgers import order_of
+from orderwright.infrastructure.gateways.stripe import metadata as tags
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
+
+ANOTHER_ORDER = "payment_of_another_order"
+
+
+class Installation:
+    """Without `bindings`, as in health and conformance checks, there is no ID and only the metadata is checked."""
+
+    def __init__(self, bindings: PaymentBindings | None = None) -> None:
+        self.bindings = bindings
+        self._record = bindings.installation() if bindings else InstallationRecord()
+        self._legacy_keys = frozenset(map(to_stripe_key, self._record.legacy_keys))
+
+    def scope(self, key: str, fields: Mapping[str, str | int]) -> tuple[str, Mapping[str, str | int]]:
+        """Add the ID to a request's idempotency key, and to its metadata if it sets any."""
+        installation_id = self._id_for(key)
+        if not installation_id:
+            return key, fields
+        if any(name.startswith("metadata[") for name in fields):
+            fields = {**fields, f"metadata[{tags.INSTALLATION}]": installation_id}
+        return to_stripe_key(f"{installation_id}/{key}"), fields
+
+    def created(self, metadata: Mapping[str, str], key: str) -> bool:
+        """Return whether this installation created an object with the request that has this key."""
+        own_ids = {self._record.id, self._id_for(key)}
+        return metadata.get(tags.KEY) == key and metadata.get(tags.INSTALLATION, "") in own_ids
+
+    def is_foreign(self, metadata: Mapping[str, str]) -> bool:
+        """Return whether another installation tagged the object. Tags from earlier releases have no ID."""
+        return metadata.get(tags.INSTALLATION, self._record.id) != self._record.id
+
+    def claim(self, object_id: str, metadata: Mapping[str, str], order_id: str) -> bool:
+        """Bind a PaymentIntent or Checkout Session to the order if it is free. Return whether the order owns it."""
+        if self.is_foreign(metadata):
+            return False
+        if owner := self._record.shared_payments.get(object_id):
+            return owner == order_id
+        if tags.ORDER in metadata:  # set after a successful claim, or by an earlier release
+            return metadata[tags.ORDER] == id_encoding.decode_id(order_id)
+        if (bindings := self.bindings) is None:
+            return True
+        try:
+            return run_blocking(lambda: bindings.bind(object_id, order_id)) == order_id
+        except StoreUnavailable as error:
+            raise Transient(f"cannot check which order owns {object_id}: {error}") from error
+
+    def reject_shared(self, request: CapturePayment | VoidPayment | RefundPayment) -> Refused | None:
+        """Reject an operation on another order's payment that an earlier release also accepted for this order."""
+        owner = self._record.shared_payments.get(request.authorization)
+        return Refused(code=ANOTHER_ORDER) if owner and owner != order_of(request.key) else None
+
+    def _id_for(self, key: str) -> str:
+        """An operation that was open during the upgrade must be resent with exactly the same key and body."""
+        return "" if key in self._legacy_keys else self._record.id

@@ -1,0 +1,86 @@
+"""Map Stripe API responses to objects or errors. Only a fully valid response counts as a result.
+
+200             valid object                        the object; OutcomeUnknown if it is invalid
+400, 402, 404   error object                        a `Problem` for the caller to interpret
+                type `idempotency_error`            Incident: the key was used for a different request
+                `Stripe-Should-Retry: true`         Transient
+401, 403                                            KeyRefused (Transient): the credentials are at fault
+409             original request still running      OutcomeUnknown
+429             `lock_timeout`: object is locked    Transient
+                any other code                      RateLimited: nothing was executed or stored
+others          including 500, which is replayed    OutcomeUnknown: the request may still succeed or fail
+
+Sources on docs.stripe.com: /error-low-level, /api/idempotent_requests, /rate-limits.
+"""
+
+import re
+from typing import NoReturn, TypeVar
+
+from pydantic import BaseModel, ValidationError
+
+from orderwright.domain.errors import Incident, OutcomeUnknown, RateLimited, Transient
+from orderwright.infrastructure.gateways.connection import HttpResponse
+from orderwright.infrastructure.gateways.response_classification import is_json, retry_after_s
+from orderwright.infrastructure.gateways.stripe.objects import ErrorResponse, Problem
+
+M = TypeVar("M", bound=BaseModel)
+
+_REQUEST_ID = re.compile(r"req_\w{1,50}")
+
+
+class KeyRefused(Transient):
+    """Raised when the secret key is invalid or lacks the required permission."""
+
+
+def parse(response: HttpResponse, expected: type[M]) -> M | Problem:
+    """Return the object or Stripe's error object, or raise an error listed in the module docstring."""
+    if response.status != 200:
+        return _classify_error(response)
+    if not is_json(response):
+        raise OutcomeUnknown(f"{_describe(response)} without JSON")
+    try:
+        return expected.model_validate_json(response.body)
+    except ValidationError as error:
+        first = error.errors(include_url=False, include_input=False, include_context=False)[0]
+        field_path = ".".join(map(str, first["loc"]))
+        raise OutcomeUnknown(f"{_describe(response)} with an invalid body: {field_path} {first['type']}") from None
+
+
+def _classify_error(response: HttpResponse) -> Problem:
+    problem, status = _parse_error(response), response.status
+    message = _describe(response) + (f": {problem.reason}: {problem.message[:300]}" if problem else "")
+    if status in {401, 403}:
+        raise KeyRefused(message)
+    if status == 429:
+        _raise_throttled(problem, message, retry_after_s(response))
+    if problem is None or status not in {400, 402, 404}:
+        raise OutcomeUnknown(message, retry_after_s=retry_after_s(response), remembered=_is_replayed(response))
+    if problem.type == "idempotency_error":
+        raise Incident(message)
+    if response.headers.get("stripe-should-retry") == "true":
+        raise Transient(message)
+    return problem
+
+
+def _raise_throttled(problem: Problem | None, message: str, delay_s: float | None) -> NoReturn:
+    if problem is not None and problem.code == "lock_timeout":
+        raise Transient(message, retry_after_s=delay_s)
+    raise RateLimited(message, retry_after_s=delay_s)
+
+
+def _parse_error(response: HttpResponse) -> Problem | None:
+    try:
+        return ErrorResponse.model_validate_json(response.body).error if is_json(response) else None
+    except ValidationError:
+        return None
+
+
+def _describe(response: HttpResponse) -> str:
+    """Describe the response, including the request ID that Stripe support needs."""
+    request = _REQUEST_ID.fullmatch(response.headers.get("request-id", ""))
+    replayed = ", replayed from the first request," if _is_replayed(response) else ""
+    return f"status {response.status}{replayed}" + (f" ({request.group()})" if request else "")
+
+
+def _is_replayed(response: HttpResponse) -> bool:
+    return response.headers.get("idempotent-replayed") == "true"

@@ -1,0 +1,170 @@
+"""Check RabbitMQ's nodes, queues and dead-lettering over AMQP, since the management port should be closed.
+
+AMQP cannot read a queue's arguments. However, redeclaring the queue with the expected arguments either does nothing or
+fails with the name of the one that differs. Quorum queue leaders cannot be inspected this way.
+"""
+
+import re
+import secrets
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from time import monotonic, sleep
+from typing import Literal
+
+import amqp
+
+from orderwright.domain.errors import BrokerUnavailable
+from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
+from orderwright.infrastructure.messaging.settings import BrokerSettings
+from orderwright.infrastructure.messaging.tls import host_and_port
+from orderwright.infrastructure.messaging.topology import (
+    GROUP_SIZE,
+    queue_arguments,
+    valid_argument_sets,
+    with_group_size,
+)
+from orderwright.infrastructure.messaging.type_aliases import Untyped
+
+PROBE_S = 10.0
+PROBE_EXPIRES_MS = 60_000
+PAUSE_S = 0.05
+NONCRITICAL_ARGUMENTS = {"x-max-length", "x-delivery-limit"}
+ARGUMENT_MISMATCH = re.compile(
+    r"inequivalent arg '([\w-]+)' for queue .*?received (.*?) but current is (.*)", re.DOTALL
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckResult:
+    """The result of one check, with a suggested fix."""
+
+    what: str
+    state: Literal["ok", "warn", "fail"]
+    why: str
+    fix: str = ""
+
+
+def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[CheckResult]:
+    """Check each node, each queue and dead-letter routing. Raises `BrokerUnavailable` if no node is reachable."""
+    yield from _check_nodes(settings)
+    connection = AmqpConnection(settings, consuming=False)
+    try:
+        connection.open()
+        for queue in queues:
+            yield _check_queue(connection, queue)
+        yield _check_dead_lettering(connection)
+    except (OSError, amqp.exceptions.AMQPError) as error:
+        raise BrokerUnavailable(f"{type(error).__name__}: {error}") from error
+    finally:
+        connection.close()
+
+
+def _check_nodes(settings: BrokerSettings) -> Iterator[CheckResult]:
+    for node in settings.nodes:
+        connection = AmqpConnection(replace(settings, url=node), consuming=False)
+        try:
+            connection.open()
+            yield CheckResult(what=f"node {host_and_port(node)}", state="ok", why=_product(connection))
+        except (OSError, amqp.exceptions.AMQPError) as error:
+            why, fix = f"{type(error).__name__}: {error}", "rabbitmq-diagnostics check_running on that host"
+            yield CheckResult(what=f"node {host_and_port(node)}", state="fail", why=why, fix=fix)
+        finally:
+            connection.close()
+
+
+def _product(connection: AmqpConnection) -> str:
+    server = connection.server_properties
+    return f"{server.get('product', '?')} {server.get('version', '?')}, cluster {server.get('cluster_name', '?')}"
+
+
+def _check_queue(connection: AmqpConnection, queue: str) -> CheckResult:
+    try:
+        depth = connection.passive_declare(queue)
+    except amqp.exceptions.AccessRefused:
+        fix = "grant the user a permission on the ow_ queues, as `orderwright broker definitions` does"
+        return CheckResult(what=queue, state="warn", why="this user may not inspect the queue", fix=fix)
+    if depth is None:
+        return CheckResult(what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
+    errors: list[str] = []
+    for arguments in valid_argument_sets(connection.settings, queue):
+        try:
+            _declare_ignoring_group_size(connection, queue, arguments)
+        except amqp.exceptions.PreconditionFailed as error:
+            errors.append(str(error))
+        except amqp.exceptions.AccessRefused:
+            return CheckResult(
+                what=queue, state="ok", why=f"{depth} messages; this user may not check the queue arguments"
+            )
+        else:
+            note = "" if "x-overflow" in arguments else "; limits are left to policies"
+            return CheckResult(what=queue, state="ok", why=f"quorum, {depth} messages{note}")
+    return _describe_mismatch(queue, *errors)
+
+
+def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> CheckResult:
+    """Report the argument that differs. If the queue has no limits, compare it with the minimal declaration."""
+    match = ARGUMENT_MISMATCH.search(minimal_error if "current is none" in full_error else full_error)
+    name, received, current = match.groups() if match else ("kind", "", full_error)
+    state: Literal["warn", "fail"] = "warn" if name in NONCRITICAL_ARGUMENTS else "fail"
+    fix = f"when it is empty: rabbitmqctl delete_queue {queue}, then orderwright broker setup"
+    why = f"declared with a different {name}: {current.strip()}, expected {received.strip()}"
+    return CheckResult(what=queue, state=state, why=why, fix=fix)
+
+
+def _declare_ignoring_group_size(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
+    try:
+        _declare(connection, queue, arguments)
+    except amqp.exceptions.PreconditionFailed as error:
+        match = ARGUMENT_MISMATCH.search(str(error))
+        if match is None or match[1] != GROUP_SIZE:
+            raise
+        size = re.search(r"\d+", match[3])
+        _declare(connection, queue, with_group_size(arguments, int(size[0]) if size else None))
+
+
+def _declare(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
+    channel = connection.new_channel()  # an error closes the channel
+    channel.queue_declare(queue=queue, durable=True, auto_delete=False, arguments=arguments)
+    channel.close()
+
+
+def _check_dead_lettering(connection: AmqpConnection) -> CheckResult:
+    """Check that a rejected message is dead-lettered. Uses two temporary queues, so no other consumer receives it."""
+    probe = f"ow_check_{secrets.token_hex(4)}"
+    settings = replace(connection.settings, dead_queue=f"{probe}_dead")
+    queues = (probe, settings.dead_queue)
+    try:
+        for queue in queues:
+            _declare(connection, queue, queue_arguments(settings, queue) | {"x-expires": PROBE_EXPIRES_MS})
+        arrived_s = _time_dead_lettering(connection.new_channel(), *queues)
+    except amqp.exceptions.AccessRefused:
+        why = "skipped: this user may not create queues"
+        return CheckResult(
+            what="dead letters", state="ok", why=why, fix="check with the user of `orderwright broker setup`"
+        )
+    finally:
+        with suppress(amqp.exceptions.AMQPError):
+            for queue in queues:
+                connection.drop_one(queue)
+    if arrived_s is None:
+        why, fix = f"a rejected test message did not arrive in {PROBE_S:g} s", "rabbitmqctl enable_feature_flag all"
+        return CheckResult(what="dead letters", state="fail", why=why, fix=fix)
+    return CheckResult(what="dead letters", state="ok", why=f"a rejected test message arrived after {arrived_s:.2f} s")
+
+
+def _time_dead_lettering(channel: Untyped, probe: str, dead: str) -> float | None:
+    message = amqp.Message(b"{}", delivery_mode=2)
+    started_at = monotonic()
+    channel.basic_publish_confirm(message, routing_key=probe, mandatory=True, confirm_timeout=PROBE_S)
+    rejected = False
+    while monotonic() < started_at + PROBE_S:
+        delivery = channel.basic_get(dead if rejected else probe, no_ack=False)
+        if delivery is None:
+            sleep(PAUSE_S)
+        elif rejected:
+            return monotonic() - started_at
+        else:
+            channel.basic_reject(delivery.delivery_tag, requeue=False)
+            rejected = True
+    return None

@@ -1,0 +1,146 @@
+"""Read-only health queries on the database and job queue, for `orderwright doctor` and the auditor."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from orderwright.application.ports.diagnosis import (
+    HTTP_API_ROLES,
+    JobCounts,
+    OpenAuthorization,
+    PlanningBacklog,
+    ServerInfo,
+    ServerLoad,
+)
+from orderwright.application.projections.order_stages import STAGES
+from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
+from orderwright.infrastructure.postgres.grants import TABLES
+from orderwright.infrastructure.postgres.migration_files import newest_migration
+from orderwright.infrastructure.postgres.queries import load
+
+_SQL = load("diagnosis")
+OPEN_STAGES = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]
+DEADLINE_S = 60.0
+
+
+def read_server_info(connection: Connection) -> ServerInfo:
+    """Return the server version and durability settings of this session; they can differ per database and role."""
+    [row] = connection.execute(_SQL["server"]).fetchall()
+    return ServerInfo(*row)
+
+
+class Diagnosis:
+    """Runs each health query on a new connection, because queries are rare and the server may fail at any time."""
+
+    def __init__(self, dsn: str) -> None:
+        self._dsn = dsn
+
+    def server(self) -> ServerInfo:
+        """Return the server version and durability settings."""
+        return ServerInfo(*self._fetch_one("server"))
+
+    def is_pooled(self) -> bool:
+        """Return whether the database is behind a connection pooler."""
+        with translate_errors(), connect(self._dsn, application="orderwright doctor") as connection:
+            return is_pooled(connection)
+
+    def job_counts(self, *, resting: Iterable[Step] = ()) -> JobCounts:
+        """Return job queue counts. Runs of the given paused steps are counted but do not affect `oldest_due_s`."""
+        return JobCounts(*self._fetch_one("job_counts", {"resting": list(resting)}))
+
+    def unplanned(self) -> PlanningBacklog:
+        """Return the backlog and progress of fulfillment planning."""
+        return PlanningBacklog(*self._fetch_one("unplanned"))
+
+    def blocker(self) -> tuple[int, str] | None:
+        """Return the PID and application name of a session that blocks others."""
+        return next(iter(self._rows("blocker", {})), None)
+
+    def holder(self, holder: int) -> str:
+        """Return a lease owner's process name, or an empty string if it is gone."""
+        return next((str(name) for (name,) in self._rows("holder", {"holder": holder})), "")
+
+    def processes(self) -> list[str]:
+        """Return the names of the running processes."""
+        return [name for (name,) in self._rows("processes", {})]
+
+    def events(self) -> tuple[int, int]:
+        """Return the event count and the last position."""
+        count, last = self._fetch_one("events")
+        return count, last
+
+    def is_append_only(self) -> bool:
+        """Return whether the trigger that makes events immutable exists and is enabled."""
+        return bool(self._fetch_one("is_append_only")[0])
+
+    def broken_streams(self) -> list[str]:
+        """Return up to five streams with gaps in their versions. Scans all events."""
+        return [stream for (stream,) in self._rows("broken_streams", {})]
+
+    def shared_tracking(self) -> dict[str, list[str]]:
+        """Return up to five tracking numbers shared by several parcels, with the parcel IDs. Scans all events."""
+        return dict(self._rows("shared_tracking", {}))
+
+    def has_plain_text(self) -> bool:
+        """Return whether orders or dead letters from an earlier release contain unencrypted personal data."""
+        return bool(self._fetch_one("has_plain_text")[0])
+
+    def server_load(self) -> ServerLoad:
+        """Return server load figures."""
+        return ServerLoad(*self._fetch_one("server_load"))
+
+    def pgmq(self) -> str:
+        """Return the PGMQ version recorded by the migrations."""
+        row = self._rows("pgmq", {})
+        return str(row[0][0]) if row else "missing"
+
+    def older_processes(self) -> list[str]:
+        """Return the running processes whose schema version is older than this program's."""
+        return [name for (name,) in self._rows("older_processes", {"newest": newest_migration()})]
+
+    def missing(self, keys: Iterable[RunKey]) -> list[RunKey]:
+        """Return the runs that are not in the job queue."""
+        rows = [(key.order_id, key.step, key.part, key.ordinal) for key in keys]
+        names = ("orders", "steps", "parts", "ordinals")
+        arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
+        results = self._rows("missing", arguments)
+        return [RunKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
+
+    def orders_without_jobs(self, limit: int) -> list[str]:
+        """Return open orders with no run, hold or open dead letter. Recheck them, since orders advance concurrently."""
+        return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN_STAGES, "limit": limit})]
+
+    def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
+        """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
+        results = self._rows("stalled_parcels", {"stages": OPEN_STAGES, "limit": limit, "silence_s": silence_s})
+        return [(order_id, number, tracking or "") for order_id, number, tracking in results]
+
+    def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
+        """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
+        return self._rows("late_picks", {"stages": OPEN_STAGES, "limit": limit})
+
+    def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[OpenAuthorization]:
+        """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
+        return [
+            OpenAuthorization(*row) for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})
+        ]
+
+    def overprivileged_roles(self) -> dict[str, list[str]]:
+        """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
+        return dict(self._rows("overprivileged_roles", {}))
+
+    def unexpected_grantees(self) -> list[str]:
+        """Return the roles whose privileges on Orderwright's tables do not come from `migrate grants`."""
+        arguments = {"tables": list(TABLES), "api_roles": list(HTTP_API_ROLES)}
+        return [name for (name,) in self._rows("unexpected_grantees", arguments)]
+
+    def _fetch_one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:
+        return self._rows(name, arguments or {})[0]
+
+    def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
+        with (
+            translate_errors(),
+            connect(self._dsn, application="orderwright doctor", statement_timeout="50s") as connection,
+            with_timeout(connection, DEADLINE_S),
+        ):
+            return connection.execute(_SQL[name], arguments).fetchall()

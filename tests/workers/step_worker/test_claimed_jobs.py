@@ -1,0 +1,76 @@
+"""Tests of how a worker tracks claimed runs and orders their queued inputs."""
+
+import pytest
+
+from orderwright.application.engine.order_runner import Inputs
+from orderwright.domain.errors import Transient
+from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
+
+
+def run(order_id: str, step: Step = Step.RISK, epoch: int = 1) -> Run:
+    return Run(RunKey(order_id, step), 1, epoch)
+
+
+@pytest.fixture
+def in_flight() -> ClaimedJobs:
+    in_flight = ClaimedJobs()
+    in_flight.begin([run("o1"), run("o2"), run("o3")])
+    return in_flight
+
+
+def test_take_returns_oldest_first(in_flight: ClaimedJobs) -> None:
+    assert list(in_flight.take(2)) == ["o1", "o2"]
+    assert list(in_flight.take(9)) == ["o3"]
+
+
+def test_put_back_requeues_at_end(in_flight: ClaimedJobs) -> None:
+    in_flight.put_back(in_flight.take(1))
+    assert list(in_flight.take(9)) == ["o2", "o3", "o1"]
+
+
+def test_put_first_requeues_at_front(in_flight: ClaimedJobs) -> None:
+    in_flight.put_first(in_flight.take(2))
+    assert list(in_flight.take(9)) == ["o1", "o2", "o3"]
+
+
+def test_requeued_inputs_precede_newer_inputs_of_same_order(in_flight: ClaimedJobs) -> None:
+    taken = in_flight.take(1)
+    in_flight.begin([run("o1", Step.NOTIFY)])
+    in_flight.put_back(taken)
+    assert [tracked.key.step for tracked in in_flight.waiting["o1"].to_start] == [Step.RISK, Step.NOTIFY]
+
+
+@pytest.mark.parametrize(("epoch", "kept"), [(1, 1), (2, 0)])
+def test_response_for_stale_claim_is_discarded(in_flight: ClaimedJobs, epoch: int, kept: int) -> None:
+    in_flight.take(9)
+    in_flight.add_response(run("o1", epoch=epoch), Transient("later"))
+    in_flight.add_response(run("stranger"), Transient("later"))
+    assert len(in_flight.waiting.get("o1", Inputs()).responses) == kept
+    assert "stranger" not in in_flight.waiting
+
+
+def test_drop_removes_all_runs_of_order(in_flight: ClaimedJobs) -> None:
+    in_flight.hold(run("o1", Step.NOTIFY))
+    dropped = in_flight.drop("o1")
+    assert {tracked.key.step for tracked in dropped} == {Step.RISK, Step.NOTIFY}
+    assert {key.order_id for key in in_flight.held} == {"o2", "o3"}
+    assert list(in_flight.waiting) == ["o2", "o3"]
+
+
+def test_dropping_unstarted_runs_keeps_responses(in_flight: ClaimedJobs) -> None:
+    in_flight.take(1)
+    in_flight.add_response(run("o1"), Transient("later"))
+    in_flight.drop_unstarted()
+    assert (list(in_flight.held), list(in_flight.waiting)) == ([run("o1").key], ["o1"])
+
+
+def test_runs_are_counted_per_service(in_flight: ClaimedJobs) -> None:
+    in_flight.hold(run("o1"))
+    in_flight.begin([run("o1", Step.LABEL), run("o1", Step.ALLOCATE)])
+    assert in_flight.runs_by_service == {"risk": 3, "carrier": 1}
+    in_flight.finish([run("o2").key, run("o2").key, run("stranger").key])
+    in_flight.drop("o1")
+    assert +in_flight.runs_by_service == {"risk": 1}
+    in_flight.clear()
+    assert +in_flight.runs_by_service == {}

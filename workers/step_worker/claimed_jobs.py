@@ -1,0 +1,101 @@
+"""Track in memory the jobs that a worker has claimed and not yet finished.
+
+For each order, this module also queues the work that the worker must handle next, such as jobs to start and responses
+from external services. Queued work always belongs to a job tracked here, so the worker can safely return any other job
+that it has claimed to the job queue.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from itertools import islice
+
+from orderwright.application.engine.order_runner import Inputs
+from orderwright.domain.outside import Answer
+from orderwright.domain.process.jobs import Run, RunKey
+from orderwright.domain.process.steps.definitions import DEPENDENCY
+
+
+class ClaimedJobs:
+    """A worker's claimed runs. Not thread-safe.
+
+    `needs_resync` is true if the store may have assigned runs to the worker that are not tracked here.
+    `runs_by_service` counts the tracked runs of each external service.
+    """
+
+    def __init__(self) -> None:
+        self.held: dict[RunKey, Run] = {}
+        self.runs_by_service: Counter[str] = Counter()
+        self.waiting: dict[str, Inputs] = {}
+        self.conflicts: Counter[str] = Counter()
+        self.needs_resync = False
+
+    def __len__(self) -> int:
+        return len(self.held)
+
+    def hold(self, run: Run) -> None:
+        """Track a claimed run."""
+        dependency = DEPENDENCY.get(run.key.step)
+        if dependency is not None and run.key not in self.held:
+            self.runs_by_service[dependency] += 1
+        self.held[run.key] = run
+
+    def begin(self, runs: Iterable[Run]) -> None:
+        """Track claimed runs and queue them to start."""
+        for run in runs:
+            self.hold(run)
+            self._inputs_of(run).to_start.append(run)
+
+    def add_response(self, run: Run, response: Answer | Exception) -> None:
+        """Queue a response. Discard it if the run was lost since the call; the new owner queries the service again."""
+        held = self.held.get(run.key)
+        if held is not None and held.epoch == run.epoch:
+            self._inputs_of(run).responses.append((run, response))
+
+    def take(self, limit: int) -> dict[str, Inputs]:
+        """Remove and return the oldest inputs, for up to `limit` orders."""
+        return {order_id: self.waiting.pop(order_id) for order_id in list(islice(self.waiting, limit))}
+
+    def put_back(self, inputs: Mapping[str, Inputs]) -> None:
+        """Requeue inputs behind other orders, but ahead of newer inputs for the same order."""
+        for order_id, order_inputs in inputs.items():
+            waiting = self.waiting.setdefault(order_id, Inputs())
+            waiting.to_start[:0] = order_inputs.to_start
+            waiting.responses[:0] = order_inputs.responses
+
+    def put_first(self, inputs: Mapping[str, Inputs]) -> None:
+        """Requeue inputs at the front."""
+        self.waiting = {**inputs, **self.waiting}
+
+    def finish(self, keys: Iterable[RunKey]) -> None:
+        """Stop tracking these runs."""
+        for key in keys:
+            dependency = DEPENDENCY.get(key.step)
+            if self.held.pop(key, None) is not None and dependency is not None:
+                self.runs_by_service[dependency] -= 1
+
+    def drop(self, order_id: str) -> list[Run]:
+        """Remove all state for an order and return its runs."""
+        runs = [run for key, run in self.held.items() if key.order_id == order_id]
+        self.finish(run.key for run in runs)
+        self.waiting.pop(order_id, None)
+        self.conflicts.pop(order_id, None)
+        return runs
+
+    def drop_unstarted(self) -> None:
+        """Remove runs that have not started, keeping queued responses."""
+        for order_id, order_inputs in list(self.waiting.items()):
+            self.finish(run.key for run in order_inputs.to_start)
+            order_inputs.to_start.clear()
+            if not order_inputs.responses:
+                del self.waiting[order_id]
+
+    def clear(self) -> None:
+        """Remove all runs and inputs."""
+        self.held.clear()
+        self.runs_by_service.clear()
+        self.waiting.clear()
+        self.conflicts.clear()
+        self.needs_resync = False
+
+    def _inputs_of(self, run: Run) -> Inputs:
+        return self.waiting.setdefault(run.key.order_id, Inputs())

@@ -1,0 +1,221 @@
+"""Claim jobs from the job queue for a worker, by polling and in response to wake-ups.
+
+A wake-up is a broker message that signals ready jobs. The worker acknowledges it once the claim has committed. If the
+worker stays busy for too long, it acknowledges the message without claiming, and the relay process sends a new one
+later. Otherwise a broker with a visibility timeout (pgmq) would keep redelivering it and treat it as a poison message.
+
+The worker skips the jobs of a service that already uses its share of the worker's capacity. If a rate limit or circuit
+breaker restricts a service, the worker claims only the permitted number of jobs, oldest first. For jobs that may crash
+the worker, see `workers.step_worker.poison_jobs`.
+"""
+
+from collections import Counter, deque
+from collections.abc import Callable, Sequence
+
+from orderwright.application.breakers.interfaces import steps_calling, steps_not_calling
+from orderwright.application.engine.order_runner import Inputs
+from orderwright.application.support.failpoints import reach
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.process.jobs import Run, Step
+from orderwright.workers.step_worker.bulkhead import Bulkhead
+from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
+from orderwright.workers.step_worker.dependencies import Dependencies
+from orderwright.workers.step_worker.mailbox import WakeUp
+from orderwright.workers.step_worker.poison_jobs import SuspectedPoisonRuns
+from orderwright.workers.step_worker.settings import Counters, WorkerSettings
+
+GRANT_INTERVAL_S = 0.1
+IDLE_GRANT_INTERVAL_S = 1.0
+MAX_WAKEUP_WAIT_S = 10.0
+
+
+class Claims:
+    """Select and claim runs for one worker. Not thread-safe.
+
+    A method that raises `StoreUnavailable` may have claimed runs without the worker learning of them.
+    """
+
+    def __init__(
+        self, deps: Dependencies, settings: WorkerSettings, in_flight: ClaimedJobs, counters: Counters
+    ) -> None:
+        self._deps = deps
+        self._settings = settings
+        self._in_flight = in_flight
+        self._counters = counters
+        self._poison_runs = SuspectedPoisonRuns(deps, settings, in_flight)
+        self._pending: deque[tuple[float, WakeUp]] = deque()  # (arrival time, wake-up)
+        self._saturated: set[str] = set()  # services that reached their bulkhead limit
+        self._next_grant_at: dict[str, float] = {}
+        self._next_step_index: Counter[str] = Counter()
+        self._swept_at = float("-inf")
+        self._more_is_due = True  # assumed until a sweep returns fewer runs than requested
+
+    def apply_settings(self, settings: WorkerSettings) -> None:
+        """Apply new settings."""
+        self._settings = settings
+        self._poison_runs.apply_settings(settings)
+
+    def add_wakeup(self, wakeup: WakeUp) -> None:
+        """Queue a wake-up, so that its orders' runs are claimed when there is capacity."""
+        self._pending.append((self._deps.clock(), wakeup))
+
+    def can_claim(self) -> bool:
+        """Return whether there are runs to claim and capacity for them."""
+        if self._poison_runs.isolating:
+            return not len(self._in_flight)
+        return (bool(self._pending) or self._more_is_due) and self._claim_limit() > 0
+
+    def poll(self) -> None:
+        """Claim runs up to the available capacity. Raises `StoreUnavailable`."""
+        self._ack_stale_wakeups()
+        if self._poison_runs.poll(self._claimable_steps()):
+            return
+        self._sweep()  # before new work, so that a backlog cannot keep retries and timers waiting
+        self._claim_granted()
+        if self._poison_runs.isolating:
+            return
+        self._claim_deferred()
+        self._claim_for_wakeups()
+
+    def may_continue_orders(self) -> bool:
+        """Return whether orders may continue with their next step here. Not while a poison run is being isolated."""
+        return not self._poison_runs.isolating
+
+    def continuable_steps(self) -> frozenset[Step]:
+        """Return the steps that may start directly after the previous step, without a separate claim."""
+        return steps_not_calling(self._active_steps(), self._deps.grants.limited())
+
+    def slot_allocator(self, inputs: dict[str, Inputs]) -> Callable[[Step], bool]:
+        """Return a function that reserves slots for the runs that follow these inputs."""
+        bulkhead = self._bulkhead(inputs)
+        bulkhead.rejected = self._saturated
+        return bulkhead.take
+
+    def _bulkhead(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
+        return Bulkhead(self._in_flight, self._settings.in_flight, inputs)
+
+    def _claim_limit(self) -> int:
+        """Return how many runs may be claimed, given the free slots and the space left in the next batch.
+
+        This gives orders in progress priority over new ones and leaves capacity for their next steps.
+        """
+        return max(0, min(self._bulkhead().free, self._settings.batch - len(self._in_flight.waiting)))
+
+    def _active_steps(self) -> frozenset[Step]:
+        """Return this worker's steps that are not paused."""
+        return self._settings.steps - self._settings.paused
+
+    def _claimable_steps(self) -> list[Step]:
+        """Return the steps that have capacity and need no grant."""
+        full = self._bulkhead().full()
+        self._saturated |= full
+        return sorted(steps_not_calling(self._active_steps(), self._deps.grants.limited() | full))
+
+    def _ack_stale_wakeups(self) -> None:
+        """Acknowledge wake-ups that have waited too long for capacity."""
+        if self.can_claim():
+            return
+        while self._pending and self._deps.clock() - self._pending[0][0] > MAX_WAKEUP_WAIT_S:
+            self._ack(self._pending.popleft()[1])
+
+    def _claim_for_wakeups(self) -> None:
+        """Claim the due runs of the orders in the pending wake-ups, then acknowledge the wake-ups."""
+        wakeups: list[tuple[float, WakeUp]] = []
+        limit = self._claim_limit()
+        while self._pending and limit > 0:
+            wakeups.append(self._pending.popleft())
+            limit -= len(wakeups[-1][1].orders)
+        if not wakeups:
+            return
+        orders = list(dict.fromkeys(order_id for _, wakeup in wakeups for order_id in wakeup.orders))
+        reach("before_claim")
+        try:
+            self._claim_and_track(
+                lambda: self._deps.store.claim(orders, self._claimable_steps(), self._deps.lease.current)
+            )
+        except StoreUnavailable:
+            self._pending.extendleft(reversed(wakeups))
+            raise
+        reach("after_claim_before_ack")
+        for _, wakeup in wakeups:
+            self._ack(wakeup)
+        reach("after_ack")
+
+    def _ack(self, wakeup: WakeUp) -> None:
+        wakeup.ack()
+        if not any(order_id in self._in_flight.waiting for order_id in wakeup.orders):
+            wakeup.on_nothing_claimed()
+
+    def _sweep(self) -> None:
+        """Claim overdue runs, so that a lost wake-up only causes a delay.
+
+        While disconnected from the broker, also claim runs whose wake-up is marked as sent. The relay marks runs before
+        it publishes, so waiting for those wake-ups would stall orders for the whole outage.
+        """
+        now = self._deps.clock()
+        limit = self._claim_limit()
+        too_soon = not self._more_is_due and now - self._swept_at < self._settings.sweep.total_seconds()
+        if limit <= 0 or too_soon:
+            return
+        self._swept_at = now
+        store, holder = self._deps.store, self._deps.lease.current
+        store.requeue_orphans()  # a relay, if one is running, does this more often
+        claim = store.claim_due if self._deps.wakeups.is_connected() else store.claim_oldest
+        claimed = self._claim_and_track(lambda: claim(limit, self._claimable_steps(), holder))
+        reach("after_sweep")
+        self._counters.swept += claimed
+        self._more_is_due = claimed >= limit
+
+    def _claim_granted(self) -> None:
+        """Claim as many runs of limited services as the shared grants allow."""
+        now, grants = self._deps.clock(), self._deps.grants
+        for dependency in sorted(grants.limited()):
+            steps = steps_calling(dependency, self._active_steps())
+            limit = self._claim_limit()
+            if self._poison_runs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
+                continue
+            granted = grants.grant(dependency, limit)
+            claimed = self._claim_round_robin(dependency, granted, steps)
+            if granted and not claimed:
+                claimed = self._poison_runs.probe(steps)
+            grants.return_unused(dependency, granted - claimed)
+            self._next_grant_at[dependency] = now + (
+                IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
+            )
+
+    def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
+        """Distribute grants round-robin over the steps that have due runs.
+
+        Keeping the normal mix of steps prevents the backlog from overloading downstream services.
+        """
+        claimed, first = 0, self._next_step_index[dependency]
+        for index in range(first, first + len(steps)):
+            found = self._claim_oldest(granted - claimed, [steps[index % len(steps)]])
+            if found:
+                self._next_step_index[dependency] = (index + 1) % len(steps)
+            claimed += found
+        return claimed
+
+    def _claim_deferred(self) -> None:
+        """Claim runs of services that were at their bulkhead limit when woken and now have capacity."""
+        for dependency in sorted(self._saturated - self._deps.grants.limited()):
+            bulkhead = self._bulkhead()
+            if not bulkhead.has_spare_capacity(dependency):
+                continue
+            limit = self._claim_limit()
+            if self._claim_oldest(limit, steps_calling(dependency, self._active_steps())) < limit:
+                self._saturated.discard(dependency)
+
+    def _claim_oldest(self, limit: int, steps: Sequence[Step]) -> int:
+        if not limit or not steps:
+            return 0
+        return self._claim_and_track(lambda: self._deps.store.claim_oldest(limit, steps, self._deps.lease.current))
+
+    def _claim_and_track(self, claim: Callable[[], Sequence[Run]]) -> int:
+        try:
+            claimed = claim()
+        except StoreUnavailable:
+            self._in_flight.needs_resync = True
+            raise
+        self._in_flight.begin(claimed)
+        return len(claimed)

@@ -1,0 +1,236 @@
+"""Execute calls to external services concurrently, with one bounded pool per service.
+
+A slow service can exhaust only its own pool. The circuit breaker is checked before each call and updated afterwards.
+Responses and errors go to the worker's in-memory queue as they arrive. The in-process simulator never blocks, so it is
+called inline to avoid the overhead of a pool.
+
+Each adapter enforces its own deadline. A call that still exceeds the timeout here is abandoned: its job receives
+`OutcomeUnknown`, its thread or greenlet is replaced, and a late response is discarded. If too many calls to one service
+hang, or one greenlet blocks all others, the process exits so that it can be restarted.
+"""
+
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from typing import Protocol
+
+import structlog
+
+from orderwright.application.breakers.interfaces import AllClosed, Gate
+from orderwright.application.engine.order_runner import Call
+from orderwright.application.support.failpoints import reach
+from orderwright.application.support.greenlets import GreenletScheduler
+from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
+from orderwright.domain.outside import Answer, Request
+from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, QueuedCall, ThreadCallPool
+from orderwright.workers.step_worker.settings import ServiceLimit
+
+log = structlog.get_logger()
+
+MAX_HUNG_PER_SLOT = 4  # hung calls per pool slot at which the worker exits
+TIMEOUT_CHECK_INTERVAL_S = 0.5
+INLINE_BUDGET_S = 0.5
+
+
+class ExternalServices(Protocol):
+    """A single entry point for calls to all external services."""
+
+    def call(
+        self, request: Request, *, inquire_first: bool, act: bool = True, before_acting: Callable[[], object]
+    ) -> Answer: ...
+
+
+class HungCalls(Exception):
+    """Hung calls have left this process unable to call a service."""
+
+
+Deliver = Callable[[Run, "Answer | Exception"], None]
+
+
+class CallDispatcher:
+    """Dispatcher of external calls to per-service pools.
+
+    - `threads`: the size of each pool; 0 executes calls inline.
+    - `fail`: called with the error if a pool thread dies.
+    - `cooperative_services`: services whose adapters use greenlet-aware sockets and can share one thread.
+    - `lease`: returns the current fencing token, or None. A call submitted under a different lease is not started,
+      because another worker or an operator may have handled its run since.
+    """
+
+    def __init__(  # noqa: PLR0913 - most arguments are optional
+        self,
+        gateways: ExternalServices,
+        deliver: Deliver,
+        *,
+        threads: int,
+        breakers: Gate | None = None,
+        paused: frozenset[Step] = frozenset(),
+        timeout_s: float = float("inf"),
+        service_limits: Mapping[str, ServiceLimit] | None = None,
+        clock: Callable[[], float] = time.monotonic,
+        fail: Callable[[BaseException], None] = log.error,
+        lease: Callable[[], int | None] = lambda: 0,
+        cooperative_services: frozenset[str] = frozenset(),
+    ) -> None:
+        self._gateways = gateways
+        self._deliver = deliver
+        self._breakers = breakers or AllClosed()
+        self._paused = paused
+        self._timeout_s = timeout_s
+        self._service_limits = service_limits or {}
+        self._clock = clock
+        self._fail = fail
+        self._lease = lease
+        self._pool_size = 0
+        self._inline_queue: deque[QueuedCall] = deque()
+        self._inline_elapsed_s = 0.0
+        self._checked_at = float("-inf")
+        self._was_stuck = False
+        self._scheduler = GreenletScheduler(fail) if cooperative_services else None
+        self._pools = {name: self._create_pool(name, cooperative_services) for name in sorted(set(DEPENDENCY.values()))}
+        self.resize(threads)
+
+    def resize(self, threads: int) -> None:
+        """Resize all pools; surplus callers finish their current call. Call from the thread that submits calls."""
+        self._pool_size = threads
+        for pool in self._pools.values():
+            pool.resize(min(threads, self._limit(pool).threads))
+
+    def pause(self, steps: frozenset[Step]) -> None:
+        """Replace the set of paused steps, whose calls are not started. Thread-safe."""
+        self._paused = steps
+
+    def submit(self, call: Call) -> None:
+        """Submit a call to its service's pool. The response is passed to `deliver`."""
+        if self._pool_size:
+            self._pools[DEPENDENCY[call.run.key.step]].put(self._queued_call(call))
+        else:
+            self._inline_queue.append(self._queued_call(call))
+            self._execute_inline()
+
+    def cancel(self) -> list[Call]:
+        """Remove and return the calls that have not started."""
+        inline = [queued.call for queued in self._inline_queue]
+        self._inline_queue.clear()
+        return inline + [call for pool in self._pools.values() for call in pool.cancel()]
+
+    def poll(self) -> None:
+        """Continue queued inline calls and abandon hung ones. Raises `HungCalls`."""
+        self._inline_elapsed_s = 0.0
+        self._execute_inline()
+        now = self._clock()
+        if now - self._checked_at < TIMEOUT_CHECK_INTERVAL_S:
+            return
+        self._checked_at = now
+        self._check_scheduler()
+        for pool in self._pools.values():
+            timeout_s = self._limit(pool).timeout_s
+            for caller in [candidate for candidate in pool.callers() if now - candidate.started_at > timeout_s]:
+                self._abandon(pool, caller, now)
+
+    def close(self) -> None:
+        """Let the threads exit once their queued calls have finished."""
+        for pool in self._pools.values():
+            pool.close()
+        if self._scheduler:
+            self._scheduler.close()
+
+    def _limit(self, pool: CallPool) -> ServiceLimit:
+        default = ServiceLimit(threads=self._pool_size, timeout_s=self._timeout_s)
+        return self._service_limits.get(pool.dependency, default)
+
+    def _execute_inline(self) -> None:
+        """Execute queued calls in order within a time budget, leaving the rest for later worker loop iterations."""
+        while self._inline_queue and self._inline_elapsed_s < INLINE_BUDGET_S:
+            started_at = self._clock()
+            self._execute(self._inline_queue.popleft(), Caller())
+            self._inline_elapsed_s += self._clock() - started_at
+
+    def _create_pool(self, dependency: str, cooperative_services: frozenset[str]) -> CallPool:
+        if self._scheduler and dependency in cooperative_services:
+            return GreenletCallPool(dependency, self._caller_loop, self._scheduler)
+        return ThreadCallPool(dependency, self._caller_loop)
+
+    def _caller_loop(self, pool: CallPool, caller: Caller) -> None:
+        try:
+            while (queued := pool.next_for(caller)) is not None:
+                self._execute(queued, caller)
+        except BaseException as error:  # noqa: BLE001 - otherwise the pool would silently lose a caller
+            self._fail(error)
+
+    def _check_scheduler(self) -> None:
+        """Raise if a greenlet blocks the scheduler. Check twice, since the process may just have been suspended."""
+        is_stuck = self._scheduler is not None and self._scheduler.busy_s() > self._timeout_s
+        if is_stuck and self._was_stuck:
+            raise HungCalls("an external call is blocking all other calls; restart the worker")
+        self._was_stuck = is_stuck
+
+    def _queued_call(self, call: Call) -> QueuedCall:
+        return QueuedCall(call=call, lease=self._lease(), at=self._clock())
+
+    def _execute(self, queued: QueuedCall, caller: Caller) -> None:
+        call, lease = queued.call, queued.lease
+        dependency = DEPENDENCY[call.run.key.step]
+        caller.begin(call, self._clock())
+        try:
+            self._admit(dependency, call, lease)
+        except Exception as error:  # noqa: BLE001 - classified by the retry policy like every failure
+            if caller.end() is not None:
+                self._deliver(call.run, error)
+            return
+        started_at = self._clock()
+        response = self._call_service(queued)
+        if caller.end() is not None:
+            self._report(dependency, call.run, response, self._clock() - started_at)
+
+    def _admit(self, dependency: str, call: Call, lease: int | None) -> None:
+        """Raise unless the call may start. A call rejected here does not use up an attempt."""
+        self._require_lease(lease)
+        if call.run.key.step in self._paused:
+            raise StepPaused(call.run.key.step)
+        self._breakers.admit(dependency, call.run, 2 if call.inquire and call.act else 1)
+
+    def _require_lease(self, lease: int | None) -> None:
+        """Raise if the lease changed: while this process was suspended, the run may have been handled elsewhere."""
+        if lease is None or lease != self._lease():
+            raise Unavailable("the lease was lost before the request was sent")
+
+    def _check_before_mutation(self, queued: QueuedCall) -> None:
+        """Raise if the status lookup took so long that it is no longer safe to act on its result."""
+        self._require_lease(queued.lease)
+        within = queued.call.act_within
+        if within is not None and self._clock() - queued.at >= within.total_seconds():
+            raise Unavailable("the status lookup took so long that the idempotency key may have expired")
+
+    def _call_service(self, queued: QueuedCall) -> Answer | Exception:
+        call = queued.call
+        order_id = call.run.key.order_id
+        try:
+            reach("before_call", order_id)
+            response: Answer | Exception = self._gateways.call(
+                call.request,
+                inquire_first=call.inquire,
+                act=call.act,
+                before_acting=lambda: self._check_before_mutation(queued),
+            )
+            reach("after_call_before_commit", order_id)
+        except Exception as error:  # noqa: BLE001 - every failure of a call is classified by the retry policy
+            return error
+        return response
+
+    def _report(self, dependency: str, run: Run, response: Answer | Exception, elapsed_s: float) -> None:
+        self._breakers.report(dependency, run, response if isinstance(response, Exception) else None, elapsed_s)
+        self._deliver(run, response)
+
+    def _abandon(self, pool: CallPool, caller: Caller, now: float) -> None:
+        elapsed_s = now - caller.started_at
+        call = caller.abandon(now - self._limit(pool).timeout_s)
+        if call is None:
+            return  # the call finished in the meantime
+        pool.abandon(caller)
+        log.error("abandoned a hung call", run=str(call.run.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
+        self._report(pool.dependency, call.run, OutcomeUnknown(f"no response within {elapsed_s:.0f} s"), elapsed_s)
+        if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size):
+            raise HungCalls(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")

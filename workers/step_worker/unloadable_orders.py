@@ -1,0 +1,60 @@
+"""Reschedule or dead-letter jobs without loading their order, for orders that fail or crash the worker when loaded.
+
+No domain logic runs here. A dead-lettered job still appends `StepFailed` to the order's process stream, so that the
+process stops and `dlq` can retry it. The event is omitted only if that stream is itself unreadable.
+"""
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from orderwright.application.engine.order_runner import Inputs, failure_disposition
+from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry
+from orderwright.application.ports.store import AppendRequest, EventReader, Meta
+from orderwright.domain.errors import Poison
+from orderwright.domain.process import StepFailed, process_stream
+from orderwright.domain.process.jobs import Run
+
+MAX_DEAD_LETTER_CRASHES = 3
+
+
+def crashes_on_load(inputs: Inputs) -> bool:
+    """Return whether several attempts to dead-letter a run in the normal way also crashed the worker."""
+    return any(run.crashes > MAX_CRASHES + MAX_DEAD_LETTER_CRASHES for run in inputs.to_start)
+
+
+def quarantine_request(
+    reader: EventReader, order_id: str, decisions: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
+) -> AppendRequest:
+    """Build the append request that reschedules or dead-letters these runs. Raises `StoreUnavailable`."""
+    pairs = list(decisions)
+    failed = [_step_failed(run, decision, now) for run, decision in pairs if isinstance(decision, GiveUp)]
+    stream = process_stream(order_id)
+    version = _stream_version(reader, stream) if failed else None
+    cause = pairs[0][0]
+    return AppendRequest(
+        lock=order_id,
+        expected={} if version is None else {stream: version},
+        events=() if version is None else [(stream, event) for event in failed],
+        meta=Meta(command_id=f"set aside:{cause.key}@{cause.epoch}", correlation_id=order_id, actor=actor),
+        settled=[failure_disposition(decision, run) for run, decision in pairs],
+    )
+
+
+def _step_failed(run: Run, decision: GiveUp, now: datetime) -> StepFailed:
+    key = run.key
+    return StepFailed(
+        step=key.step,
+        part=key.part,
+        ordinal=key.ordinal,
+        attempts=run.attempts,
+        reason=decision.reason,
+        at=now,
+        unknown=decision.unknown,
+    )
+
+
+def _stream_version(reader: EventReader, stream: str) -> int | None:
+    try:
+        return len(reader.read({stream: 0}))
+    except Poison:
+        return None
