@@ -61,8 +61,9 @@ class PostgresWebhookInbox:
         """
         arguments = {"order": order_id, "steps": list(steps), "part": part}
         with self._connection() as connection, transaction(connection):
-            expedited = [Step(step) for (step,) in connection.execute(_SQL["expedite"], arguments)]
+            # In the opposite order, both statements would miss a lookup that ends between them.
             [(in_progress,)] = connection.execute(_SQL["is_lookup_running"], arguments).fetchall()
+            expedited = [Step(step) for (step,) in connection.execute(_SQL["expedite"], arguments)]
         return expedited, bool(in_progress)
 
     def counts(self) -> WebhookCounts:

@@ -20,6 +20,8 @@ from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
+from orderwright.workers.webhooks.inbox import PAYMENT_STEPS
 from tests.domain.examples import CUPS, an_order
 from tests.entrypoints.web.conftest import Web
 from tests.infrastructure.postgres.projections import helpers as projections
@@ -87,6 +89,32 @@ def test_webhook_resumes_an_order_after_3d_secure(shop: PaidShop, stripe_account
     stripe_account.complete_customer_action(payment)
     deliver(web, stripe_account)
     run_until(shop, lambda: shop.closed("o1"))
+
+
+def test_webhook_without_metadata_resumes_the_order(shop: PaidShop, stripe_account: StripeAccount, web: Web) -> None:
+    """The event has no metadata if the customer authenticates after the worker's read and before its update."""
+    payment = stripe_account.paid(price(), CARD_REQUIRING_3DS)
+    place(shop, payment)
+    run_until(shop, lambda: is_authorization_pending(shop))
+    stripe_account.complete_customer_action(payment)
+    for event in stripe_account.all("event"):
+        web.send_stripe_event({**event, "data": {"object": {**event["data"]["object"], "metadata": {}}}})
+    run_until(shop, lambda: shop.closed("o1"))
+
+
+def test_expedite_notices_a_lookup_that_ends_concurrently(shop: PaidShop, stripe_account: StripeAccount) -> None:
+    """The trigger ends the lookup just after the inbox's UPDATE has skipped it as running."""
+    place(shop, stripe_account.paid(price(), CARD_REQUIRING_3DS))
+    run_until(shop, lambda: is_authorization_pending(shop))
+    with shop.store._connection() as connection:
+        connection.execute(
+            """UPDATE step_runs SET state = 'running', holder = (SELECT max(id) FROM holders), epoch = 1;
+            CREATE FUNCTION end_lookup() RETURNS trigger LANGUAGE plpgsql AS $$
+                BEGIN UPDATE step_runs SET state = 'ready', holder = NULL, epoch = NULL; RETURN NULL; END $$;
+            CREATE TRIGGER end_lookup AFTER UPDATE OF due_at ON step_runs EXECUTE FUNCTION end_lookup()""",
+            prepare=False,
+        )
+    assert PostgresWebhookInbox(shop.store._connection).expedite("o1", PAYMENT_STEPS, None) == ([], True)
 
 
 def test_webhook_resumes_an_order_after_stripe_checkout(
