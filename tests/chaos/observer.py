@@ -17,6 +17,7 @@ IS_IDLE = """
     SELECT count(*) FILTER (WHERE type = 'OrderPlaced') > 0
         AND count(*) FILTER (WHERE type = 'OrderPlaced') = count(*) FILTER (WHERE type = 'OrderClosed')
         AND NOT EXISTS (SELECT FROM step_runs WHERE state <> 'dead')
+        AND NOT EXISTS (SELECT FROM hints WHERE followed_at IS NULL)
         AND max(position) <= (SELECT coalesce(min(position), 0) FROM checkpoints)
     FROM events
 """
@@ -49,7 +50,7 @@ class Observer:
         return (rows[0][0], rows[0][1], rows[0][2] or 0) if rows else (0, 0, 0)
 
     def is_idle(self) -> bool:
-        """Return whether all orders are closed, no jobs are pending and the read models have caught up."""
+        """Return whether all orders are closed, no jobs or webhooks are pending and the read models are current."""
         return self.query(IS_IDLE) == [(True,)]
 
     def sample(self) -> dict[str, Any] | None:

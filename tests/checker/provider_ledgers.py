@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from tests.checker.evidence import Evidence, Row
 
-ORDER, KEY = "orderwright_order", "orderwright_key"
+ORDER, KEY, INSTALLATION = "orderwright_order", "orderwright_key", "orderwright_installation"
 
 
 def stripe_ledger(intents: Iterable[Row], refunds: Iterable[Row], events: Iterable[Row]) -> dict[str, list[Row]]:
@@ -57,10 +57,10 @@ def _authorization(intent: Row) -> Row:
 
 
 def _movement(event: Row, stripe_object: Row, intent: Row, reference: str, amount: int) -> Row:
-    """Build the ledger row of a capture or a void."""
+    """Build the ledger row of a capture or a void. Events store the key without the installation ID prefix."""
     return {
         "reference": reference,
-        "key": event["request"]["idempotency_key"],
+        "key": event["request"]["idempotency_key"].removeprefix(f"{intent['metadata'][INSTALLATION]}/"),
         "authorization": intent["id"],
         "order_id": intent["metadata"][ORDER],
         "amount": amount,
