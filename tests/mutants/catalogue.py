@@ -45,7 +45,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M5", "ON CONFLICT DO NOTHING on append", "concurrent_cancel", "K1 K4 K7 K12"),
+        *("M5", "ON CONFLICT DO NOTHING on append", "concurrent_cancel", "K1 K4 K7 K8 K12"),
         Edit(
             APPEND,
             "WHERE c.expected <> coalesce(e.version, 0) AND c.unit <> ALL (fenced) AND c.unit <> ALL (repeated);",

@@ -5,6 +5,8 @@ starts and `{"id", "code"}` when it exits. At the end of input it kills the rema
 child's `time.time()`.
 """
 
+import gc
+import importlib
 import json
 import os
 import select
@@ -13,11 +15,21 @@ import sys
 import time
 from typing import Any
 
+PRELOADED = (
+    "entrypoints.cli.registry",
+    "entrypoints.bootstrap.runtime",
+    "entrypoints.bootstrap.roles",
+    "application.intake.accept",
+    "application.intake.submit",
+    "infrastructure.messaging.pgmq_connection",
+)
+"""The CLI imports these lazily. A child that had to import them would spend part of a scenario's time limit on it."""
+
 
 def main() -> None:
-    import orderwright.entrypoints.bootstrap  # noqa: F401 - preloaded before forking
-    from orderwright.entrypoints.cli import registry  # noqa: F401 - as above
-
+    for name in PRELOADED:
+        importlib.import_module(f"orderwright.{name}")
+    gc.freeze()
     running: dict[int, str] = {}
     buffer = b""
     while True:
