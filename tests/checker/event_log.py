@@ -15,9 +15,9 @@ def versions_are_consecutive(evidence: Evidence) -> Findings:
         versions = [event.version for event in events]
         if versions != [*range(1, len(versions) + 1)]:
             yield stream, f"has the versions {versions}"
-        first = FIRST_EVENTS.get(events[0].category, events[0].type)
-        if events[0].type != first:
-            yield stream, f"begins with {events[0].type}, not with {first}"
+        first = FIRST_EVENTS.get(events[0].category, [events[0].type])
+        if events[0].type not in first:
+            yield stream, f"begins with {events[0].type}, not with {' or '.join(first)}"
         if events[0].category not in NON_ORDER_CATEGORIES and f"order-{events[0].order_id}" not in evidence.streams:
             yield stream, "belongs to an order that was never placed"
 

@@ -128,6 +128,17 @@ def closed_orders_hold_no_funds(evidence: Evidence) -> Findings:
             yield order_id, f"is closed, and {held[order_id]} are still held on the card"
         if sum(model.captured.values()) + model.voided > (model.authorized or 0):
             yield order_id, f"captured or voided more than the {model.authorized} authorized"
+    yield from _unused_payments_still_open(evidence)
+
+
+def _unused_payments_still_open(evidence: Evidence) -> Findings:
+    """Check the checkout payments that a closed order never accepted. They count in no total."""
+    still_open = {row["reference"] for row in evidence.ledger_rows("open_payments")}
+    for order_id, events in evidence.orders.items():
+        model = fold(order_id, events)
+        token = model.placed.get("payment_token")
+        if model.outcome and model.authorized is None and token in still_open and not model.void_failed:
+            yield order_id, f"is closed, and its checkout payment {token} was not cancelled"
 
 
 def _matches(row: Row, events: list[Event]) -> bool:

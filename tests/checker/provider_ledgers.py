@@ -12,7 +12,7 @@ from tests.checker.evidence import Evidence, Row
 ORDER, KEY, INSTALLATION = "orderwright_order", "orderwright_key", "orderwright_installation"
 
 
-def stripe_ledger(intents: Iterable[Row], refunds: Iterable[Row], events: Iterable[Row]) -> dict[str, list[Row]]:
+def stripe_ledger(intents: Sequence[Row], refunds: Iterable[Row], events: Iterable[Row]) -> dict[str, list[Row]]:
     """Build the payment tables for a single-capture account, where a capture releases the remaining amount."""
     own_intents = {
         intent["id"]: intent
@@ -22,6 +22,9 @@ def stripe_ledger(intents: Iterable[Row], refunds: Iterable[Row], events: Iterab
     requested = [event for event in events if event["request"]["idempotency_key"]]
     return {
         "authorizations": [_authorization(intent) for intent in own_intents.values()],
+        "open_payments": [
+            {"reference": intent["id"]} for intent in intents if intent["status"].startswith("requires_")
+        ],
         "captures": [
             _movement(event, charge, own_intents[charge["payment_intent"]], charge["id"], charge["amount_captured"])
             for event, charge in _events_with_objects(requested, "charge.captured", "charge.succeeded")

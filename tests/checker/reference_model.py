@@ -79,6 +79,7 @@ class OrderModel:
     authorized: int | None = None
     captured: dict[str, int] = field(default_factory=dict)
     voided: int = 0
+    has_void: bool = False
     void_failed: bool = False
     refunds: dict[tuple[int, str], RefundShare] = field(default_factory=dict)
     refunding: str = ""
@@ -252,6 +253,7 @@ def _set_refund_state(state: str) -> Callable[[OrderModel, Event], None]:
 
 
 def _voided(model: OrderModel, event: Event) -> None:
+    model.has_void = True
     model.voided, model.unknown = model.voided + event.data["amount"]["amount"], False
 
 

@@ -6,7 +6,7 @@ from tests.checker.reference_model import OrderModel
 def payment_status(model: OrderModel) -> str:
     captured = sum(model.captured.values())
     if model.authorized is None:
-        return "none"
+        return "voided" if model.has_void else "none"
     parcels = model.parcels.values()
     for status in ("unpaid", "written_off"):
         if any(parcel.money == status for parcel in parcels):

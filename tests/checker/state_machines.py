@@ -39,6 +39,13 @@ _ORDER = """
 """
 _PAYMENT = """
     new          AuthorizationStarted   authorizing
+    new          PaymentSyncRequested   unused
+    unused       AuthorizationStarted   authorizing
+    unused       VoidStarted            releasing
+    releasing    Voided                 unused
+    releasing    VoidFailed             unused
+    releasing    OperationNotDone       unused
+    releasing    OutcomeUnknown         releasing?
     declined     AuthorizationStarted   authorizing
     authorizing  Authorized             authorized
     authorizing  AuthorizationDeclined  declined
@@ -191,7 +198,7 @@ _STOCK = {
     *("StockReceived", "StockAllocated", "StockBackordered", "BackorderWithdrawn", "AllocationReleased"),
     *("StockShipped", "StockAdjusted"),
 }
-FIRST_EVENTS = {"order": "OrderPlaced", "payment": "AuthorizationStarted", "fulfillment": "FulfillmentCreated"}
+FIRST_EVENTS = {category: [event for state, event in table if state == "new"] for category, table in _TABLES.items()}
 
 
 def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:

@@ -24,6 +24,17 @@ def paid_orders(run: Run, orders: int, card: str = "pm_card_visa") -> list[Order
     return batch
 
 
+def submit_and_authenticate(run: Run, orders: int) -> None:
+    """Submit orders and complete 3D Secure, except where the risk check has cancelled the order and its payment."""
+    batch = paid_orders(run, orders, CARD_REQUIRING_AUTH)
+    run.submit_orders(batch)
+    await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch), within_s=60)
+    started = run.query("SELECT stream FROM events WHERE type = 'AuthorizationStarted'")
+    for order in batch:
+        if (f"payment-{order['order_id']}",) in started:
+            run.services.stripe.complete_customer_action(order["payment"]["token"])
+
+
 def resolve_dead_letters(run: Run) -> None:
     """Resolve each dead letter with `--did-not-happen`, as an operator would, until all orders are closed."""
     query = OPEN_DEAD_LETTERS.format(run.row.number)
@@ -100,11 +111,7 @@ def _unrecorded_captures(run: Run) -> int:
 @row("F76", "Stripe webhooks arrive late and out of order", group=GROUP)
 def reordered_webhooks(run: Run) -> None:
     """A webhook resumes an order after the customer authenticates. Polling alone would take a minute."""
-    batch = paid_orders(run, 15, CARD_REQUIRING_AUTH)
-    run.submit_orders(batch)
-    await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
-    for order in batch:
-        run.services.stripe.complete_customer_action(order["payment"]["token"])
+    submit_and_authenticate(run, 15)
     events = run.services.webhooks.pending()
     run.rng.shuffle(events)
     run.services.webhooks.deliver(events)
@@ -115,6 +122,7 @@ def reordered_webhooks(run: Run) -> None:
 @row("F76b", "a Stripe webhook arrives before the API response", group=GROUP)
 def early_webhooks(run: Run) -> None:
     batch = paid_orders(run, 15)
+    run.shop.configure_simulator(reject_share=0.25)  # also void payments that no order accepted
     run.services.stripe.behave(late_s=0.7)
     with run.services.webhooks.delivering():
         run.submit_orders(batch)
@@ -127,11 +135,7 @@ def early_webhooks(run: Run) -> None:
 
 @row("F76c", "Stripe webhooks are duplicated or have an invalid signature", group=GROUP)
 def duplicate_and_forged_webhooks(run: Run) -> None:
-    batch = paid_orders(run, 10, CARD_REQUIRING_AUTH)
-    run.submit_orders(batch)
-    await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
-    for order in batch:
-        run.services.stripe.complete_customer_action(order["payment"]["token"])
+    submit_and_authenticate(run, 10)
     events, webhooks = run.services.webhooks.pending(), run.services.webhooks
     with ThreadPoolExecutor(8) as pool:
         forged = list(pool.map(lambda event: webhooks.send(_forged(event), "whsec_of_a_thief"), events))
@@ -173,5 +177,6 @@ def smtp_disconnect(run: Run) -> None:
     run.services.mail.replies["DATA"] = GONE
     run.submit_orders(paid_orders(run, 20))
     run.await_closed(1)
+    await_that(lambda: not run.queued_runs("notify"), within_s=60)
     run.record_fault(len(emails) - before)
     assert len({email["Message-ID"] for email in emails[before:]}) == len(emails) - before, "an email was sent twice"
