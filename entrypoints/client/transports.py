@@ -55,7 +55,7 @@ def open_transport(url: str | None = None) -> Transport:
     try:
         if is_broker:
             return _open_broker_transport(runtime)
-        return DatabaseTransport(bootstrap.roles.intake(runtime, actor="producer"), runtime.close)
+        return DatabaseTransport(bootstrap.processes.intake(runtime, actor="producer"), runtime.close)
     except BaseException:
         runtime.close()
         raise
