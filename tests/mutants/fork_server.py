@@ -18,7 +18,7 @@ from typing import Any
 PRELOADED = (
     "entrypoints.cli.registry",
     "entrypoints.bootstrap.runtime",
-    "entrypoints.bootstrap.roles",
+    "entrypoints.bootstrap.processes",
     "application.intake.accept",
     "application.intake.submit",
     "infrastructure.messaging.pgmq_connection",
