@@ -218,14 +218,17 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
         case ConfirmShipped(fulfillment_id=fulfillment_id):
             allocated = stock.allocations.get(fulfillment_id, 0)
             if allocated > stock.on_hand:
-                raise CommandRefused(f"only {stock.on_hand} on hand, {allocated} to ship", field="quantity")
+                raise CommandRefused(
+                    f"not enough stock to ship the parcel: only {stock.on_hand} on hand, {allocated} to ship",
+                    field="quantity",
+                )
             return [StockShipped(fulfillment_id=fulfillment_id, quantity=allocated)] if allocated else []
         case Adjust():
             if command.quantity == 0:
                 return []
             if stock.on_hand + command.quantity < stock.allocated:
                 raise CommandRefused(
-                    f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated",
+                    f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated to orders",
                     field="quantity",
                 )
             return [StockAdjusted(quantity=command.quantity, reason=command.reason, by=command.by, at=command.at)]

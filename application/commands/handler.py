@@ -199,8 +199,9 @@ class CommandHandler:
         for stream, (part, _) in parts.items():
             if booked.get(stream, part.quantity) != part.quantity:
                 raise KeyConflict(
-                    f"{part.sku} at {part.warehouse} was booked with {booked[stream]} units before under this delivery "
-                    f"ID or key, not {part.quantity}. Nothing was changed; book only the difference under a new one",
+                    f"{part.sku} at {part.warehouse} was booked with {booked[stream]} units before under this "
+                    f"delivery ID or key, not {part.quantity}. Nothing was changed; book only the difference under "
+                    "a new delivery ID or idempotency key",
                     field="quantity",
                 )
         return {stream: part for stream, part in parts.items() if stream not in booked}

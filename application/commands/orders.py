@@ -115,7 +115,7 @@ class HoldOrder(OrderCommand):
 
     def validate(self) -> dict[str, object]:
         if self.until and self.until.utcoffset() is None:
-            raise CommandRefused(f"{self.until} needs a time zone", field="until")
+            raise CommandRefused(f"{self.until} needs a time zone, such as +00:00 for UTC", field="until")
         return {"reason": one_of(HoldReason, self.reason), "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
@@ -179,7 +179,9 @@ class ChangeAddress(OrderCommand):
         key_store = _key_store(context)
         person = key_store.decrypt_person(require_placed(view).person)
         if person is None:
-            raise CommandRefused("the personal data of this order were erased")
+            raise CommandRefused(
+                "the personal data of this order were erased (GDPR erasure), so its address cannot be changed"
+            )
         if person.ship_to == self.address:
             return ()
         moved = replace(person, ship_to=self.address)
@@ -200,7 +202,10 @@ class ChangeAddress(OrderCommand):
 
 def _key_store(context: CommandContext) -> KeyStore:
     if context.key_store is None:
-        raise Misconfigured("changing an address needs a command handler with a key store")
+        raise Misconfigured(
+            "cannot encrypt the new shipping address because no encryption key store is configured; pass "
+            "key_store when you create the CommandHandler"
+        )
     return context.key_store
 
 

@@ -174,7 +174,9 @@ class RecordDelivery(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.parcel not in view.fulfillments:
-            raise CommandRefused(f"there is no parcel {self.parcel}", field="parcel")
+            raise CommandRefused(
+                f"there is no parcel {self.parcel} in this order; check the parcel number", field="parcel"
+            )
         parcel = view.fulfillments[self.parcel]
         recorded = "delivered" if parcel.delivered else parcel.undelivered
         if recorded and recorded != self.outcome.value:

@@ -45,7 +45,10 @@ class ReceiveDelivery(StockBatchCommand):
                     sku = id_encoding.validate_id(sku, f"item {number}: sku")
                     totals[warehouse, sku] += positive(quantity, f"item {number}: quantity")
                 case _:
-                    raise CommandRefused("must be like ('MAIN', 'CUP', 5)", field=f"item {number}")
+                    raise CommandRefused(
+                        "must be like ('MAIN', 'CUP', 5): warehouse ID, SKU and quantity",
+                        field=f"item {number}",
+                    )
         object.__setattr__(self, "items", tuple((*key, quantity) for key, quantity in totals.items()))
 
     def parts(self) -> Sequence[StockCommand]:

@@ -68,7 +68,8 @@ class StockLoss:
         missing = sorted(order_ids - self._orders.keys())
         if len(missing) + len(self._orders) > MAX_ORDERS:
             raise CommandRefused(
-                f"affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments", field="quantity"
+                f"this stock reduction affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments",
+                field="quantity",
             )
         self._orders |= BatchProcessor(self._store, self._policy, ()).reload_many(missing)
 

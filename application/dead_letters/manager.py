@@ -212,7 +212,9 @@ class DeadLetterManager:
             request = message_actions.edit_request(record, copy, context, operator)
             result = decision.append([request])[0]
             if result.outcome != "appended":
-                raise CommandRefused("another operator has just changed this dead letter; check its state")
+                raise CommandRefused(
+                    "another operator has just changed this dead letter; check its state with `orderwright dlq show`"
+                )
             decision.resolve([note])
         return copy
 
@@ -274,7 +276,10 @@ class DeadLetterManager:
     ) -> tuple[RunKey, list[failed_job_actions.Change], dict[str, int]]:
         """Return the run, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
-            raise CommandRefused("a message cannot be resolved; retry, edit or discard it")
+            raise CommandRefused(
+                "this dead letter holds a queue message, not a failed job, and a message cannot be resolved; "
+                "retry, edit or discard it"
+            )
         if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
             raise CommandRefused(_not_open_message(record))
         view = context.orders[record.run.order_id].view
@@ -369,7 +374,9 @@ def _validate_reason(operator: Operator) -> str:
     if not isinstance(reason, str):
         raise TypeError("reason must be plaintext; the manager encrypts it for each dead letter")
     if not reason.strip():
-        raise CommandRefused("is required; it is stored with the decision", field="reason")
+        raise CommandRefused(
+            "is required; say why you are changing this dead letter, for the audit log", field="reason"
+        )
     if parse_note(reason, "reason") != reason:
         raise CommandRefused("must be one line", field="reason")
     return reason

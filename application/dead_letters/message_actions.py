@@ -46,7 +46,10 @@ class MessageRetrier:
     def to_outbound(self, record: DeadLetterRecord) -> Outbound:
         """Build the message to republish. Raises `CommandRefused` if it cannot be resent."""
         if record.is_erased:
-            raise CommandRefused("the message was erased with a customer's personal data: discard this dead letter")
+            raise CommandRefused(
+                "the message was erased with a customer's personal data (GDPR erasure) and cannot be retried: "
+                "discard this dead letter"
+            )
         if record.body is None or not record.has_full_body:
             stored = len(record.body or b"")
             raise CommandRefused(

@@ -80,7 +80,9 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
         yield from _run_check("events", checks.full_scan)
 
 
-def _run_check(name: str, check: Check, fix: str = "see the log") -> Iterator[Finding]:
+def _run_check(
+    name: str, check: Check, fix: str = ("see the log output of this command for the cause")
+) -> Iterator[Finding]:
     try:
         yield from check()
     except OrderwrightError as error:

@@ -34,17 +34,20 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
             check="master key",
             state="warn",
             why="personal data is encrypted with the public development key",
-            fix=f"orderwright customers master-key, and put it in ORDERWRIGHT_MASTER_KEY_FILE ({DOCS})",
+            fix="generate a key with orderwright customers master-key, save it in a file and set "
+            f"ORDERWRIGHT_MASTER_KEY_FILE to that file's path ({DOCS})",
         )
     elif outdated_keys:
         yield Finding(
             check="master key",
             state="warn",
-            why="some customer keys are still wrapped by a previous master key",
+            why="some customers' encryption keys are still encrypted with a previous master key",
             fix="orderwright customers rewrap",
         )
     else:
-        yield Finding(check="master key", state="ok", why=f"{master.current} wraps all keys")
+        yield Finding(
+            check="master key", state="ok", why=f"master key {master.current} wraps all keys that encrypt customer data"
+        )
 
 
 def plain_text(*, found: bool) -> Iterator[Finding]:

@@ -22,12 +22,15 @@ def check_cluster(cluster: ClusterStatus) -> Iterator[Finding]:
     unreachable = [member for member in cluster.members if member.error]
     if cluster.quorum_error:
         why = f"{_reachability(cluster)}, no quorum: {cluster.quorum_error}"
-        fix = "start the unreachable members; leases and settings stay unchanged until then"
+        fix = "start the unreachable etcd members; until then, Orderwright cannot acquire leases or change settings"
         yield Finding(check=CHECK, state="fail", why=why, fix=fix)
     elif unreachable:
         why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.error}' for member in unreachable)}"
         yield Finding(
-            check=CHECK, state="warn", why=why, fix="start the member or check its log: etcdctl endpoint status"
+            check=CHECK,
+            state="warn",
+            why=why,
+            fix="start the unreachable etcd member or check its log: etcdctl endpoint status",
         )
     else:
         yield Finding(check=CHECK, state="ok", why=f"{_reachability(cluster)}, {_describe(cluster)}")
@@ -61,7 +64,12 @@ def _inconsistencies(cluster: ClusterStatus) -> Iterator[Finding]:
     versions = Counter(member.version for member in members)
     if len(versions) > 1:
         why = f"the members run different versions: {', '.join(sorted(versions))}"
-        yield Finding(check="etcd version", state="warn", why=why, fix="finish the upgrade")
+        yield Finding(
+            check="etcd version",
+            state="warn",
+            why=why,
+            fix="finish the upgrade so that all etcd members run the same version",
+        )
 
 
 def _leader(member: MemberStatus, members: list[MemberStatus]) -> str:
@@ -100,5 +108,8 @@ def check_epochs(status: EpochStatus) -> Finding:
 
 def _rolled_back(detail: str, status: EpochStatus) -> Finding:
     why = f"{detail}, but PostgreSQL has recorded epoch {status.fenced}: the cluster was wiped or rolled back"
-    fix = "leases recover automatically; to recover settings: orderwright settings restore --reason ..."
+    fix = (
+        "leases recover automatically; to recover the settings stored in etcd: orderwright settings "
+        "restore --reason ..."
+    )
     return Finding(check="etcd epochs", state="warn", why=why, fix=fix)

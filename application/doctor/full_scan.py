@@ -61,7 +61,7 @@ def _unreadable(store: EventReader, position: int, error: OrderwrightError) -> F
         check="events",
         state="fail",
         why=f"the first event after position {position} cannot be read: {error}",
-        fix="restore that row from a backup, or run the version that wrote it",
+        fix="restore that row of the events table from a backup, or run the Orderwright version that wrote it",
         promise="P4",
     )
 
@@ -88,14 +88,23 @@ def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
 def _stock(store: EventReader, on_progress: Progress) -> Finding:
     differences = reconcile_stock(store, on_progress=on_progress)
     if first := next(differences, None):
-        why = f"{1 + sum(1 for _ in differences)} differences, the first: {first.kind} {first.subject}"
+        why = (
+            f"stock records and orders have {1 + sum(1 for _ in differences)} differences, the first: "
+            f"{first.kind} {first.subject}"
+        )
         return Finding(check="stock", state="fail", why=why, fix="orderwright reconcile", promise="P11")
-    return Finding(check="stock", state="ok", why="all allocations match their parcels", promise="P11")
+    return Finding(check="stock", state="ok", why="all stock allocations match their parcels", promise="P11")
 
 
 def _read_models(differences: Sequence[Difference]) -> Finding:
     if differences:
         names = ", ".join(sorted({difference.projection for difference in differences}))
         fix = f"orderwright replay {names.replace(',', '')}"
-        return Finding(check="read models", state="fail", why=f"rows differ in {names}", fix=fix, promise="P19")
-    return Finding(check="read models", state="ok", why="all rows match the events", promise="P19")
+        return Finding(
+            check="read models",
+            state="fail",
+            why=f"projections do not match the events: rows differ in {names}",
+            fix=fix,
+            promise="P19",
+        )
+    return Finding(check="read models", state="ok", why="all projection rows match the events", promise="P19")

@@ -54,7 +54,7 @@ def _gateway(health: ServiceProbe, url: str | None) -> Finding:
         return Finding(
             check="gateway",
             state="warn",
-            why="gateway_url is not set, so no worker can start here",
+            why="gateway_url is not set, so no worker can start with this configuration",
             fix="set ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
         )
     error = health.gateway_error()
@@ -117,12 +117,12 @@ def _pooler(status: PoolerStatus) -> Iterator[Finding]:
     match status:
         case "in the way":
             why = (
-                "all connections go through a pooler: leases are freed only on expiry, wake-ups are polled, "
-                "and migrations and replays cannot run"
+                "all connections go through a pooler: migrations and replays cannot run, processes must poll "
+                "for new work, and a crashed worker's jobs wait until its lease expires"
             )
             yield Finding(check="pooler", state="warn", why=why, fix="set ORDERWRIGHT_DIRECT_URL to bypass the pooler")
         case "passed by":
-            yield Finding(check="pooler", state="ok", why="bypassed by direct_url")
+            yield Finding(check="pooler", state="ok", why="the connection pooler is bypassed by direct_url")
         case "none":
             pass
 
@@ -140,7 +140,7 @@ def migrations(pending: Sequence[str], diagnosis: ServerDiagnosis) -> Iterator[F
     yield Finding(check="migrations", state="ok", why="up to date")
     yield Finding(check="pgmq", state="ok", why=diagnosis.pgmq())
     if older := diagnosis.older_processes():
-        why = f"running an older release: {', '.join(older)}"
+        why = f"these processes are running an older release: {', '.join(older)}"
         yield Finding(check="processes", state="warn", why=why, fix="restart them (docs/operations/upgrade.md)")
 
 
@@ -149,7 +149,7 @@ def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
     yield from _connection_security(status)
     depths = status.depths()
     missing = [queue for queue, depth in depths.items() if depth is None]
-    full = [f"{queue} holds {depth}" for queue, depth in depths.items() if (depth or 0) > MAX_QUEUE_DEPTH]
+    full = [f"{queue} holds {depth} messages" for queue, depth in depths.items() if (depth or 0) > MAX_QUEUE_DEPTH]
     waiting = sum(depth or 0 for depth in depths.values())
     if full:
         yield Finding(check="broker", state="warn", why=f"{kind}: {', '.join(full)}", fix="start more workers")
@@ -173,7 +173,7 @@ def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
             check="broker user",
             state="warn",
             why=why,
-            fix="create one user per role: orderwright broker definitions --passwords",
+            fix="create one broker user per process type: orderwright broker definitions --passwords",
         )
 
 

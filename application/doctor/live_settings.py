@@ -50,12 +50,16 @@ def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
 def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool) -> Iterator[Finding]:
     saved = cached.load()
     if saved is not None and saved.version > current.version:
-        why = f"this host has seen version {saved.version}, the store has {current.version}: changes were lost"
+        why = (
+            f"this host has seen version {saved.version}, the store has {current.version}: changes were "
+            "lost from the settings store"
+        )
         path = cached.path
         fix = (
             "orderwright settings restore --reason ..."
             if uses_etcd
-            else f"reapply the changes until the stored version is newer, or remove {path} and restart"
+            else f"reapply the lost changes until the stored version is newer than this host's, or remove {path} "
+            "(the cached settings) and restart Orderwright"
         )
         yield Finding(check="lost settings", state="fail", why=why, fix=fix)
 
@@ -74,7 +78,10 @@ def _pauses(effective: EffectiveSettings, origins: dict[str, Change]) -> Iterato
 def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
     """Report processes on an older version. One that stays behind has rejected the new version or is hung."""
     if behind:
-        why = f"{sum(behind.values())} processes have not loaded version {version}; the oldest is on {min(behind)}"
+        why = (
+            f"{sum(behind.values())} processes have not loaded version {version} of the settings; the "
+            f"oldest is on {min(behind)}"
+        )
         return Finding(
             check="settings", state="warn", why=why, fix="if this persists, restart them and check their logs"
         )

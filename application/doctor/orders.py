@@ -29,7 +29,7 @@ def examine(
     if lost := [order for order in stuck if not order.discarded]:
         yield _missing_jobs("orders", lost, promise="P26")
     else:
-        why = "every order is closed or has a job, a hold or a dead letter"
+        why = "no order is stuck unnoticed: every order is closed or has a job, a hold or a dead letter"
         yield Finding(check="orders", state="ok", why=why, promise="P26")
     yield _open_authorizations(diagnosis, None if verify_all else RECENT_LIMIT)
     yield _stale_tracking(diagnosis.stalled_parcels(MAX_LISTED + 1, silence_s))

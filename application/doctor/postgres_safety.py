@@ -45,7 +45,7 @@ def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
     if unrestricted:
         logins = "; ".join(f"{name} ({', '.join(uses)})" for name, uses in unrestricted.items())
         why = f"these logins have privileges to modify events: {logins}"
-        fix = "give each role its own login: orderwright migrate grants (docs/operations/postgres.md)"
+        fix = "give each process type its own database login: orderwright migrate grants (docs/operations/postgres.md)"
         return Finding(check="event rights", state="warn", why=why, fix=fix, promise="P41")
     why = "connected logins can append events but not modify them"
     return Finding(check="event rights", state="ok", why=why, promise="P41")
@@ -56,7 +56,8 @@ def _table_access(roles: Sequence[str]) -> Iterator[Finding]:
         yield Finding(
             check="table access",
             state="fail" if set(roles) & set(HTTP_API_ROLES) else "warn",
-            why=f"these roles have privileges on Orderwright's tables that it did not grant: {', '.join(roles)}",
+            why="these database roles have privileges on Orderwright's tables that Orderwright did not grant: "
+            f"{', '.join(roles)}",
             fix=f"unless Orderwright connects as one of them: orderwright migrate revoke {shlex.join(roles)}",
         )
 
@@ -78,7 +79,11 @@ def _long_transactions(load: ServerLoad) -> Finding:
         )
         fix = f"SELECT pg_terminate_backend({load.oldest_pid});"
         return Finding(check="long transactions", state="warn", why=why, fix=fix)
-    return Finding(check="long transactions", state="ok", why=f"the oldest is {load.oldest_transaction_s:.0f} s old")
+    return Finding(
+        check="long transactions",
+        state="ok",
+        why=f"the oldest open transaction is {load.oldest_transaction_s:.0f} s old",
+    )
 
 
 def _connections(load: ServerLoad) -> Finding:

@@ -108,7 +108,9 @@ def _wait_for_head(store: EventReader) -> int:
     head, deadline = store.head(), monotonic() + TIMEOUT_S
     while (mark := store.low_water_mark()) < head:
         if monotonic() > deadline:
-            raise StoreUnavailable(f"timed out after {TIMEOUT_S:.0f} s waiting for appends in progress; try again")
+            raise StoreUnavailable(
+                f"timed out after {TIMEOUT_S:.0f} s waiting for event store writes in progress to finish; try again"
+            )
         sleep(POLL_INTERVAL_S)
     return mark
 

@@ -196,7 +196,7 @@ class Intake:
             order_id = recorded.stream.removeprefix("order-")
             by_id[order_id] = orders.DECIDER.evolve(by_id[order_id], recorded.event)
         if any(order.placed is None for order in by_id.values()):
-            raise StoreUnavailable("an order was neither appended nor found; try again")
+            raise StoreUnavailable("an order could not be stored, and no existing order has its ID; try again")
         return by_id
 
     def _outcome(

@@ -93,7 +93,9 @@ class Eraser:
         orders = self.orders.of(owners)
         if blockers := list(_blockers(orders, self.store)):
             more = f" and {len(blockers) - MAX_LISTED} more" if len(blockers) > MAX_LISTED else ""
-            raise CommandRefused(f"cannot be erased yet: {', '.join(blockers[:MAX_LISTED])}{more}")
+            raise CommandRefused(
+                f"the customer's personal data cannot be erased yet: {', '.join(blockers[:MAX_LISTED])}{more}"
+            )
         return len(orders)
 
     def __call__(self, customer: CustomerMatch) -> ErasureResult:

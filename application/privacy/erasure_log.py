@@ -109,7 +109,10 @@ class ErasureLog:
             try:
                 yield json.loads(line)
             except ValueError:
-                raise Misconfigured(f"{self.path} is damaged or is not an erasure log; check forgotten_file") from None
+                raise Misconfigured(
+                    f"{self.path} is damaged or is not an erasure log; check forgotten_file, the setting that "
+                    "locates the log of GDPR erasures"
+                ) from None
 
 
 def _write(path: Path, lines: Sequence[dict[str, Any]], mode: str) -> None:

@@ -34,7 +34,9 @@ def parse_as_of(text: str, zone: tzinfo, *, field: str) -> AsOf:
 def check_position(store: EventReader, as_of: AsOf) -> None:
     """Reject a position beyond the last event. It is probably a date or a Unix time."""
     if isinstance(as_of, int) and as_of > (head := store.head()):
-        raise CommandRefused(f"position {as_of} is after the last event ({head}); write a date as 2026-11-23")
+        raise CommandRefused(
+            f"event position {as_of} is after the last event ({head}); if you meant a date, write it as 2026-11-23"
+        )
 
 
 def includes(as_of: AsOf, recorded: RecordedEvent) -> bool:

@@ -69,7 +69,7 @@ def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[Fu
     if isinstance(command, Create):
         return _create(command, fulfillment)
     if fulfillment.created is None:
-        raise CommandRefused("there is no such fulfillment")
+        raise CommandRefused("there is no such fulfillment (parcel) in this order; check the parcel number")
     match command:
         case StartLabel() | StartHandOver() | StartLabelRefund():
             return _start(command, fulfillment)
@@ -138,7 +138,7 @@ def _start(
         refund = LabelRefundStarted(key=f"{fulfillment_id}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)
         return [refund] if refund_due else []
     if fulfillment.stood_down:
-        raise CommandRefused("the fulfillment was cancelled")
+        raise CommandRefused("the fulfillment was cancelled, so its parcel can no longer be processed")
     if isinstance(command, StartLabel):
         ordinal = fulfillment.labels + 1
         label = LabelStarted(
@@ -146,7 +146,7 @@ def _start(
         )
         return [] if fulfillment.tracking else [label]
     if not fulfillment.tracking:
-        raise CommandRefused("the parcel has no label")
+        raise CommandRefused("the parcel has no label yet; try again after the shipping label is bought")
     ordinal = fulfillment.hand_overs + 1
     scan = HandOverStarted(key=f"{fulfillment_id}:scan:{ordinal}", ordinal=ordinal, at=command.at)
     return [] if fulfillment.handed_over else [scan]
@@ -176,7 +176,7 @@ def _record_delivery_outcome(
     command: RecordDelivered | RecordUndelivered, fulfillment: Fulfillment
 ) -> Sequence[FulfillmentEvent]:
     if not fulfillment.handed_over and not fulfillment.sent_anyway:
-        raise CommandRefused("the parcel was not handed over to the carrier")
+        raise CommandRefused("the parcel was not handed over to the carrier, so it cannot have a tracking status yet")
     if fulfillment.delivered or fulfillment.undelivered:
         return []
     if isinstance(command, RecordDelivered):
@@ -187,7 +187,7 @@ def _record_delivery_outcome(
 def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     """Remove units from the parcel. A short pick that leaves it empty cancels the fulfillment."""
     if fulfillment.stood_down or fulfillment.handed_over:
-        raise CommandRefused("the parcel was already shipped or cancelled")
+        raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
     if fulfillment.open:
         raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
     if isinstance(command, TakeOut):

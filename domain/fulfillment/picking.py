@@ -60,7 +60,7 @@ def _start_pick(command: StartPick, fulfillment: Fulfillment) -> Sequence[Fulfil
     if fulfillment.open or fulfillment.picking or fulfillment.handed_over:
         return []
     if fulfillment.stood_down:
-        raise CommandRefused("the fulfillment was cancelled")
+        raise CommandRefused("the fulfillment was cancelled, so its parcel can no longer be processed")
     ordinal = fulfillment.picks + 1
     key = f"{_fulfillment_id(fulfillment)}:pick:{ordinal}"
     return [PickStarted(key=key, ordinal=ordinal, due=command.due, at=command.at)]
@@ -93,7 +93,7 @@ def _record_stand_down(command: RecordStandDown, fulfillment: Fulfillment) -> Se
 
 def _split_off(command: SplitOff, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.stood_down or fulfillment.handed_over:
-        raise CommandRefused("the parcel was already shipped or cancelled")
+        raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
     if not subtract_units(fulfillment.units, command.units):
         raise CommandRefused("a parcel needs at least one unit", field="units")
     return [UnitsSplitOff(units=command.units, at=command.at)]

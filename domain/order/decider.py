@@ -96,16 +96,20 @@ def _validate_amounts(placed: OrderPlaced) -> None:
     if not lines:
         raise CommandRefused("an order needs at least one line", field="lines")
     if len({line.number for line in lines}) < len(lines):
-        raise CommandRefused("two order lines have the same number", field="lines")
+        raise CommandRefused("two order lines have the same number; give each line a unique number", field="lines")
     if any(line.quantity < 1 or line.amount < 0 for line in lines) or placed.shipping.amount < 0:
         raise CommandRefused("quantities must be at least 1 and amounts must not be negative", field="lines")
     amount = sum([line.amount for line in lines]) + placed.shipping.amount + sum([fee.amount for fee in placed.fees])
     if Money(amount=amount, currency=placed.shipping.currency) != placed.total:
         raise CommandRefused("the lines, the shipping and the fees do not add up to the total", field="total")
     if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
-        raise CommandRefused("fees and amounts paid outside the gateway must not be negative", field="total")
+        raise CommandRefused(
+            "fees and amounts paid outside the payment gateway (such as gift cards) must not be negative", field="total"
+        )
     if placed.settled_elsewhere() > amount:
-        raise CommandRefused("amounts paid outside the gateway must not exceed the total", field="settled")
+        raise CommandRefused(
+            "amounts paid outside the payment gateway (such as gift cards) must not exceed the total", field="settled"
+        )
 
 
 def _record_risk(command: RecordRisk, order: Order) -> Sequence[OrderEvent]:
@@ -125,13 +129,13 @@ def _record_risk(command: RecordRisk, order: Order) -> Sequence[OrderEvent]:
 
 def _place_hold(command: PlaceHold, order: Order) -> Sequence[OrderEvent]:
     if order.closed:
-        raise CommandRefused(f"the order is closed ({order.closed})")
+        raise CommandRefused(f"the order is closed ({order.closed}), so this change is no longer possible")
     if order.is_ending():
-        raise CommandRefused("the order is being cancelled")
+        raise CommandRefused("the order is being cancelled, so it cannot be put on hold")
     if command.reason in order.holds:
         return []
     if command.until is not None and command.until <= command.at:
-        raise CommandRefused("must not be in the past", field="until")
+        raise CommandRefused("the end of the hold must not be in the past", field="until")
     return [HoldPlaced(reason=command.reason, note=command.note, by=command.by, at=command.at, until=command.until)]
 
 
@@ -142,7 +146,7 @@ def _release_hold(command: ReleaseHold, order: Order) -> Sequence[OrderEvent]:
 
 def _change_token(command: ChangePaymentToken, order: Order) -> Sequence[OrderEvent]:
     if order.closed:
-        raise CommandRefused(f"the order is closed ({order.closed})")
+        raise CommandRefused(f"the order is closed ({order.closed}), so this change is no longer possible")
     if order.placed is not None and command.token == (order.payment_token or order.placed.payment_token):
         return []
     changed = PaymentTokenChanged(token=command.token, by=command.by, at=command.at)
@@ -164,15 +168,21 @@ def _release_if_held(reason: HoldReason, by: str, at: datetime, order: Order) ->
 
 def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
     if order.holds and (command.assignments or command.missing or has_backordered_units(command.backorders)):
-        raise CommandRefused(f"the order is on hold ({', '.join(order.holds)})")
+        raise CommandRefused(
+            f"the order is on hold ({', '.join(order.holds)}); release the hold before allocating stock to the order"
+        )
     if order.cancelling or order.closed:
-        raise CommandRefused("the order is being cancelled or closed")
+        raise CommandRefused("the order is being cancelled or closed, so no stock can be allocated to it")
     assigned_ids = {assignment.fulfillment_id for assignment in order.assignments}
     unchanged = order.plans > 0 and not command.missing and command.backorders == order.backorders
     if unchanged and all(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
         return []
     if any(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
-        raise CommandRefused("a fulfillment can be assigned only once", field="assignments")
+        raise CommandRefused(
+            "a fulfillment can be assigned only once to a warehouse, and this request repeats a "
+            "fulfillment ID that the order already has; use a new fulfillment ID",
+            field="assignments",
+        )
     covered: Counter[int] = Counter()
     for units in [*assigned_units(command.assignments), *(b.units for b in command.backorders), *command.missing]:
         covered[units.line] += units.quantity
@@ -190,7 +200,7 @@ def _close(command: CloseOrder, order: Order) -> Sequence[OrderEvent]:
     if order.closed:
         return []
     if order.to_plan() or order.cancelling:
-        raise CommandRefused("the order still has units to fulfill or cancel")
+        raise CommandRefused("the order still has units to fulfill or cancel, so it cannot be closed yet")
     return [OrderClosed(outcome=_outcome(order, command.undelivered), at=command.at)]
 
 

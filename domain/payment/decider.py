@@ -95,7 +95,7 @@ def _start_authorization(command: StartAuthorization, payment: Payment) -> Seque
     if payment.open or (payment.authorized and not payment.lapsed):
         return []
     if payment.declined == "hard" and payment.authorized is None:
-        raise CommandRefused("the card was permanently declined")
+        raise CommandRefused("the card was permanently declined, so the payment cannot be authorized again")
     ordinal = payment.authorizations + 1
     key = f"{command.order_id}:auth:{ordinal}"
     started = AuthorizationStarted(key=key, ordinal=ordinal, amount=command.amount, token=command.token, at=command.at)
@@ -110,9 +110,9 @@ def _start_capture(command: StartCapture, payment: Payment) -> Sequence[PaymentE
             return []
         raise CommandRefused("another payment operation is pending for this order; try again later")
     if command.amount.amount > payment.remainder():
-        raise CommandRefused("the capture exceeds the authorized amount", field="amount")
+        raise CommandRefused("the capture exceeds the authorized amount of the order's payment", field="amount")
     if payment.captured_total() + command.amount.amount > command.allowance.amount:
-        raise CommandRefused("the capture exceeds the value of the goods handed over", field="amount")
+        raise CommandRefused("the capture exceeds the value of the goods handed over to the carrier", field="amount")
     ordinal = payment.captures.get(command.fulfillment_id, 0) + 1
     started = CaptureStarted(
         key=f"{command.fulfillment_id}:capture:{ordinal}",
@@ -131,7 +131,7 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.is_paid(command.fulfillment_id):
         return []
     if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
-        raise CommandRefused("this parcel cannot be settled manually because its capture has not failed")
+        raise CommandRefused("this parcel cannot be settled manually because capturing its payment has not failed")
     settled = ParcelSettled(
         fulfillment_id=command.fulfillment_id,
         amount=command.amount,

@@ -75,15 +75,17 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     """Split a refund over the captures, newest first, because those stay refundable the longest."""
     remaining = command.amount.amount
     if remaining <= 0:
-        raise CommandRefused("there is nothing to refund", field="amount")
+        raise CommandRefused("there is nothing to refund: the refund amount must be greater than zero", field="amount")
     if payment.has_open_dispute():
         raise CommandRefused("the payment is disputed, so a refund could pay the customer twice; wait for the decision")
     refundable_by_parcel = payment.refundable_by_capture(command.amount.currency)
     limit = payment.most_refundable(command.amount.currency)
     if remaining > limit:
         raise CommandRefused(
-            f"cannot refund {format_money(command.amount)}: only {format_money(replace(command.amount, amount=limit))} "
-            "is captured and not yet refunded; refund amounts paid outside the gateway where they were paid",
+            f"cannot refund {format_money(command.amount)}: only "
+            f"{format_money(replace(command.amount, amount=limit))} is captured and not yet refunded; if "
+            "the customer paid a part outside the payment gateway (such as by gift card), refund that part "
+            "in the system that took it",
             field="amount",
         )
     shares = []
@@ -149,7 +151,9 @@ def _record_late_failure(command: RecordBounced, payment: Payment) -> Sequence[P
 def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
     refund = payment.refunds.get(command.number)
     if refund is None:
-        raise CommandRefused(f"there is no refund {command.number}", field="refund")
+        raise CommandRefused(
+            f"there is no refund {command.number} in this order; check the refund number", field="refund"
+        )
     open_run = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
     if payment.open and open_run in {share.ordinal for share in refund.shares.values()}:
         raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")

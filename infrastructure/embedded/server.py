@@ -237,7 +237,10 @@ class EmbeddedPostgres:
 
     def _address(self, server: Postmaster) -> ServerAddress:
         if self._listen_tcp and not server.tcp_address:
-            raise Misconfigured(f"The server in {self._layout.directory} runs without TCP: stop it first.")
+            raise Misconfigured(
+                f"The embedded PostgreSQL server in {self._layout.directory} runs without TCP: stop it first, "
+                "then start it with a TCP port."
+            )
         return ServerAddress(
             socket_directory=server.socket_directory,
             port=server.port,

@@ -76,7 +76,10 @@ class ManualLabelCarrier:
         return LabelRefunded(tracking=request.tracking)
 
     def hand_over(self, request: HandOverParcel) -> ParcelAccepted:
-        raise Poison("carrier handover is not available with manual labels: set warehouse_service to manual")
+        raise Poison(
+            "carrier handover is not available with manual labels: set warehouse_service to manual, so "
+            "that staff report each shipment"
+        )
 
     def track(self, request: TrackParcel) -> ParcelStatus:
         raise Poison("parcel tracking is not available with manual labels")

@@ -141,7 +141,7 @@ class ConnectionPool:
 def _format_headers(headers: Mapping[str, str]) -> str:
     lines = [f"{name}: {value}" for name, value in headers.items()]
     if not all(map(_HEADER.fullmatch, lines)):
-        raise Misconfigured(f"the headers {', '.join(headers)} must contain only printable ASCII characters")
+        raise Misconfigured(f"the HTTP headers {', '.join(headers)} must contain only printable ASCII characters")
     return "".join([f"{line}\r\n" for line in lines])
 
 

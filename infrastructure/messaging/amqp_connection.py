@@ -150,8 +150,8 @@ class AmqpConnection(BrokerConnection):
                 )
             except amqp.exceptions.AccessRefused:
                 raise BrokerUnavailable(
-                    f"{queue} is missing and this user may not create it: "
-                    "run `orderwright broker setup` as a user with configure permission"
+                    f"queue {queue} is missing and this user may not create it: run `orderwright broker setup` as a "
+                    "user with configure permission"
                 ) from None
             channel.close()
 

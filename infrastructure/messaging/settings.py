@@ -118,7 +118,9 @@ def check_nodes(settings: BrokerSettings) -> None:
     files = {"broker_ca": settings.ca, "broker_cert": settings.certificate, "broker_key": settings.key}
     configured = {name: path for name, path in files.items() if path is not None}
     if configured and schemes == {"amqp"}:
-        raise Misconfigured(f"{', '.join(configured)}: cannot be used with amqp://; use amqps://")
+        raise Misconfigured(
+            f"{', '.join(configured)}: cannot be used with amqp://; use amqps:// in the broker URL to enable TLS"
+        )
     if settings.key is not None and settings.certificate is None:
         raise Misconfigured("broker_key requires broker_cert")
     for name, path in configured.items():

@@ -99,7 +99,10 @@ def read_keys(path: Path) -> Mapping[str, bytes]:
     try:
         lines = read_text(path).splitlines()
     except (OSError, UnreadableTextError) as error:
-        raise Misconfigured(f"message_keys_file {path}: {type(error).__name__}") from None
+        raise Misconfigured(
+            f"message_keys_file {path}: {type(error).__name__} while reading the file; check its path, "
+            "permissions and encoding"
+        ) from None
     keys: dict[str, bytes] = {}
     for number, line in enumerate(lines, 1):
         if line.strip() and not line.lstrip().startswith("#"):

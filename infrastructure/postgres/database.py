@@ -186,7 +186,9 @@ class Database:
     def connection(self) -> Iterator[Connection]:
         """Borrow a connection, with a timeout and error translation."""
         if os.getpid() != self._pid:
-            raise RuntimeError("database connections cannot be used after a fork")
+            raise RuntimeError(
+                "database connections cannot be used after a fork; create a new connection pool in the child process"
+            )
         with translate_errors(), self._pool.connection() as connection, with_timeout(connection, _USE_DEADLINE_S):
             reach("holding_connection")
             with _close_if_read_only(connection):

@@ -109,9 +109,14 @@ def revoke(dsn: str, roles: Sequence[str]) -> None:
     with translate_errors(), connect(dsn) as connection, connection.transaction():
         ownership = connection.execute(_OWNERSHIP).fetchone()
         if ownership is None:
-            raise Misconfigured("only the owner of the tables can revoke privileges: connect as for `migrate up`")
+            raise Misconfigured(
+                "only the owner of the tables can revoke privileges: connect as the database role that runs "
+                "`migrate up`"
+            )
         if ownership[0] in roles:
-            raise Misconfigured(f"{ownership[0]!r} owns the tables and needs its privileges: remove it from the list")
+            raise Misconfigured(
+                f"{ownership[0]!r} owns the tables and needs its privileges: remove it from the list of roles to revoke"
+            )
         objects = sql.SQL(", ").join(map(sql.Identifier, [*_tables(connection), *SEQUENCES]))
         for role in roles:
             try:
@@ -155,7 +160,9 @@ def _validate_roles(connection: Connection, names: Mapping[str, str]) -> None:
         if name not in found:
             raise Misconfigured(f"there is no role {name!r}: run CREATE ROLE ... LOGIN as an administrator first")
         if found[name]:
-            raise Misconfigured(f"{name!r} is a superuser and bypasses grants: create a separate {kind} role")
+            raise Misconfigured(
+                f"{name!r} is a superuser and bypasses privilege checks: create a separate {kind} role in PostgreSQL"
+            )
 
 
 def _statements(schema: str, names: Mapping[str, str], tables: Mapping[str, tuple[str, str]]) -> Iterator[sql.Composed]:

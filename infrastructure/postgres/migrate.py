@@ -175,7 +175,9 @@ def _check_compatible(applied: Mapping[int, _Applied], migrations: list[Migratio
             )
     for migration in migrations:
         if migration.version < last and migration.version not in applied:
-            raise Misconfigured(f"{migration.name}.sql is numbered below what the database already has: renumber it.")
+            raise Misconfigured(
+                f"{migration.name}.sql is numbered below the newest migration applied to the database: renumber it."
+            )
 
 
 def _install_pgmq(connection: Connection) -> str:

@@ -54,7 +54,7 @@ class UnencryptedEvents:
                 "only the owner of the tables may encrypt old events: use the role that runs `migrate up`"
             )
         if not self._rows(_PROJECTIONS["reserve_rebuild"], {"name": _MODEL})[0][0]:
-            raise CommandRefused(f"{_MODEL} is being rebuilt; retry after the replay")
+            raise CommandRefused(f"the projection {_MODEL} is being rebuilt; retry after the replay has finished")
 
     def events(
         self, note_types: Sequence[str], system_actors: Sequence[str], *, after: int, limit: int

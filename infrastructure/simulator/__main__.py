@@ -38,14 +38,24 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="simulator", description="Simulate payment, carrier, warehouse, email and risk services."
     )
-    parser.add_argument("--ledger", type=Path, required=True, help="SQLite ledger file; created if missing")
+    parser.add_argument(
+        "--ledger",
+        type=Path,
+        required=True,
+        help="SQLite file in which the simulator records its operations; created if missing",
+    )
     parser.add_argument("--port", type=int, default=0, help="port on 127.0.0.1; 0 selects a free port")
     parser.add_argument("--port-file", type=Path, help="file to write the listening port to")
     parser.add_argument("--seed", type=int, default=0, help="seed for all random outcomes")
     parser.add_argument(
         "--latency-ms", type=int, help="fixed delay of every response; overrides the latency in --config"
     )
-    parser.add_argument("--config", default="{}", help="behavior as JSON; GET /control shows all its fields")
+    parser.add_argument(
+        "--config",
+        default="{}",
+        help="the simulator's latency and failure settings as JSON; GET /control on a running simulator "
+        "shows all fields",
+    )
     return parser
 
 

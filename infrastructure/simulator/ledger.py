@@ -72,7 +72,7 @@ def _lock(path: Path) -> IO[str]:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
         lock.close()
-        raise LedgerInUse(f"another simulator is running on {path}; stop it or choose another --ledger") from error
+        raise LedgerInUse(f"another simulator is running on {path}; stop it or choose another --ledger file") from error
     return lock
 
 

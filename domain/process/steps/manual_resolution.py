@@ -32,7 +32,11 @@ def resolve_manually(
     immediately.
     """
     if taken and key.step is not Step.AUTHORIZE:
-        raise CommandRefused("only an authorization can be resolved as already captured", field="taken")
+        raise CommandRefused(
+            "only an authorization can be resolved as already captured; omit this option unless the failed "
+            "step is the payment authorization",
+            field="taken",
+        )
     if is_rejected_refund(view, key):
         return _settle_refund(view, key, happened, reference, context)
     step = DEFINITIONS[key.step]
@@ -40,7 +44,11 @@ def resolve_manually(
         raise CommandRefused(f"{key}: this step has no pending external call to resolve")
     if happened:
         if not reference.strip() and step.manual.needs_reference:
-            raise CommandRefused("enter the external service's reference for the operation", field="reference")
+            raise CommandRefused(
+                "enter the external service's reference for the operation, such as the payment ID or the "
+                "tracking number",
+                field="reference",
+            )
         build_response = captured if taken else step.manual.build_response
         return step.conclude(view, key, build_response(view, key, reference.strip(), context), context)
     if key.step is Step.DELIVER:
@@ -77,7 +85,8 @@ def _settle_refund(view: OrderView, key: RunKey, happened: bool, reference: str,
 def _record_undelivered(view: OrderView, key: RunKey, fate: str, context: Context) -> StepResult:
     if fate not in get_args(fulfillments.Fate):
         raise CommandRefused(
-            "must be 'lost' or 'returned'; a parcel still in transit needs no resolution", field="reference"
+            "the parcel's outcome must be 'lost' or 'returned'; a parcel still in transit needs no resolution",
+            field="reference",
         )
     command = fulfillments.RecordUndelivered(fate=cast("fulfillments.Fate", fate), at=context.now)
     return StepResult(changes=on_fulfillment(view, key.part, command))

@@ -196,7 +196,7 @@ def _apply_reported_shortage(
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.created is None or not parcel.created.warehouse:
-        raise CommandRefused(f"there is no parcel {number}", field="parcel")
+        raise CommandRefused(f"there is no parcel {number} in this order; check the parcel number", field="parcel")
     return parcel
 
 

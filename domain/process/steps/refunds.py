@@ -52,7 +52,10 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     """
     placed = require_placed(view)
     if amount is not None and (lines or shipping):
-        raise CommandRefused("specify either an amount, or lines and shipping, but not both", field="amount")
+        raise CommandRefused(
+            "specify either an amount to refund or the items to refund (order lines, shipping), but not both",
+            field="amount",
+        )
     if amount is not None and amount % placed.amount_step:
         step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
         raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
@@ -66,7 +69,8 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
             amount, owed = at_gateway, amount - at_gateway
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
         raise CommandRefused(
-            "this money was already returned another way, or pays for unshipped goods: cancel them instead",
+            "cannot refund this amount: part of it was already returned another way, or pays for unshipped "
+            "goods; to refund unshipped goods, cancel them instead",
             field="amount",
         )
     command = payments.PromiseRefund(

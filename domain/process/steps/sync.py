@@ -41,7 +41,10 @@ def conclude_sync(view: OrderView, key: RunKey, response: outside.Answer, contex
         return StepResult()
     current = view.payment.reference
     if view.payment.holds_money() and view.has_unshipped_goods() and current not in response.states:
-        raise Poison(f"the provider has no payment {current} for this order: check the account and its mode")
+        raise Poison(
+            f"the payment provider has no payment {current} for this order: check the account and its mode "
+            "(test or live)"
+        )
     return StepResult(changes=compare(view, response.states, context.now))
 
 

@@ -56,12 +56,16 @@ def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
             old, new = versions.live(connection, model), versions.of_code(model)
             if min(positions) < build.position:
                 raise CommandRefused(
-                    f"the live tables are at position {min(positions)} and the build is at {build.position}: "
-                    f"let a projector with version {old.version} of {model.name} catch up, then retry"
+                    f"cannot compare yet: the live tables are at position {min(positions)} and the rebuilt tables "
+                    f"are at {build.position}; let a projector with version {old.version} of {model.name} catch up, "
+                    "then retry"
                 )
             build.fill_to(pages, positions)
             if build.stop:
-                raise CommandRefused(f"the new build fails at {build.stop.reason}; fix it and replay")
+                raise CommandRefused(
+                    f"the rebuilt projection fails at {build.stop.reason}; fix the projection's code and run "
+                    "`orderwright replay` again"
+                )
             return [
                 _compare(connection, name, build.live(name), (old, new), position=build.position, limit=limit)
                 for name in new.tables | old.tables

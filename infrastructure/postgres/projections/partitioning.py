@@ -29,10 +29,13 @@ class Partitioning:
 def partition(dsn: str, partitions: int, names: Iterable[str | Projection] | None = None) -> list[Partitioning]:
     """Request a partition count. Idempotent. Requesting the current count cancels a pending change."""
     if not 1 <= partitions <= MAX_PARTITIONS:
-        raise Misconfigured(f"a read model has 1 to {MAX_PARTITIONS} partitions, not {partitions}")
+        raise Misconfigured(f"a projection has 1 to {MAX_PARTITIONS} partitions, not {partitions}")
     models = read_models(names)
     if custom := [model.name for model in models if not model.built_in]:
-        raise Misconfigured(f"{custom[0]} receives events in global order; only built-in projections have partitions")
+        raise Misconfigured(
+            f"cannot partition a custom projection: {custom[0]} receives events in global order; only "
+            "built-in projections have partitions"
+        )
     model_names = [model.name for model in models]
     with translate_errors(), connect(dsn, application="orderwright partitions") as connection:
         results = [

@@ -96,6 +96,9 @@ class ShadowTables:
         arguments = {"schema": self.schema, "names": [table.name for table in self.model.tables]}
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
-            raise Misconfigured(f"{names}: the search path does not resolve to the shadow tables; nothing was written")
+            raise Misconfigured(
+                f"{names}: the search path does not resolve to the shadow tables (the copies that a replay "
+                "fills); nothing was written. Check search_path in PostgreSQL"
+            )
         self.stop = apply(self._connection, self.model, page.events)
         return self.stop

@@ -61,7 +61,8 @@ def switch(
             shadow.position = position  # the catch-up was rolled back
             if time.monotonic() > deadline:
                 raise StoreUnavailable(
-                    f"timed out locking {shadow.model.name}; nothing was switched, retry when it is less busy"
+                    f"timed out locking {shadow.model.name} to switch to its rebuilt tables; nothing was switched, "
+                    "retry when the database is less busy"
                 ) from error
         else:
             AppendNotifier().notify(connection)
@@ -76,10 +77,14 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
         previous = versions.read(connection, name, "previous")
         if previous is None:
             raise CommandRefused(
-                f"{name} has no previous tables: run `orderwright replay {name}` with the earlier code"
+                f"{name} has no previous tables to roll back to: run `orderwright replay {name}` with the "
+                "earlier code of the projection"
             )
         if model.built_in and not previous.same_code(code):
-            raise CommandRefused(f"the previous tables are from another release: run `orderwright replay {name}`")
+            raise CommandRefused(
+                f"cannot roll back projection {name}, because the previous tables are from another release: run "
+                f"`orderwright replay {name}`"
+            )
         shadow = ShadowTables(connection, model, schema=_PREVIOUS_SCHEMA)
         shadow.position = max(previous.positions)
         prepend_search_path(connection, shadow.schema)

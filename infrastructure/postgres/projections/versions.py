@@ -90,7 +90,9 @@ def discard(connection: Connection, name: str, slot: Slot) -> None:
 def reserve(connection: Connection, name: str) -> None:
     """Lock the `build` and `previous` tables for this session."""
     if connection.execute(load("projections")["reserve_rebuild"], {"name": name}).fetchone() != (True,):
-        raise CommandRefused(f"the projection {name} is being rebuilt by another process")
+        raise CommandRefused(
+            f"the projection {name} is being rebuilt by another process; try again when that process has finished"
+        )
 
 
 @cache
