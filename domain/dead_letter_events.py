@@ -1,6 +1,6 @@
-"""Events that record an operator's decision about a dead-lettered message, on the stream `letter-{id}`.
+"""Events that record an operator's decision about a dead-lettered broker message, such as to retry or discard it.
 
-A message may belong to no order. Decisions about a failed job are events of its order (`domain.process.events`).
+Each dead letter has its own event stream, because a message does not always belong to an order.
 """
 
 from datetime import datetime

@@ -1,9 +1,9 @@
 """Exception hierarchy. The exception class determines how a worker handles the failure.
 
 - `CommandRefused`: a business rejection, never retried.
-- `VersionConflict`: reload and decide again immediately.
-- `Transient`: retry later, using up one attempt. After `Unavailable` the request had no effect; after `OutcomeUnknown`
-  a status lookup must come first.
+- `VersionConflict`: another process wrote first, so reload the events and run the command again.
+- `Transient`: retry later, using up one of the job's attempts. `Unavailable` means that the request had no effect.
+  `OutcomeUnknown` means that the worker must first ask the external service whether the request succeeded.
 - `RateLimited`, `BreakerOpen`, `StepPaused`: not the fault of this job, so no attempt is used up.
 - `Poison`: a permanent failure.
 - `Misconfigured`: stop the process.

@@ -1,4 +1,4 @@
-"""Base classes of stored events. An event's class is its whole definition; lookup tables are derived from it."""
+"""Base classes of the events in the event store."""
 
 from typing import ClassVar
 

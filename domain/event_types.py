@@ -1,4 +1,4 @@
-"""All stored event types. A new aggregate adds the union of its events to `StoredEvent`."""
+"""The union of all stored event types. When you add an aggregate, add its events to `StoredEvent`."""
 
 from collections.abc import Mapping
 from typing import Any, get_args

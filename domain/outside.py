@@ -1,8 +1,8 @@
 """Interfaces, requests and responses of the external services: risk, payment, carrier, warehouse and email.
 
-A step returns a request as a value. The worker decrypts any personal data in it and makes the call. Every request with
-a side effect has an idempotency `key`, derived from the order, operation and sequence number, never from the attempt.
-The service uses it to detect duplicates and to answer status lookups.
+Domain code only builds requests; a worker decrypts any personal data in them and sends them. Every request with a side
+effect has an idempotency key that stays the same across retries. The service uses the key to detect duplicates and to
+look up the result of an earlier request.
 
 An adapter returns a business rejection as a response. For failures it raises an exception from `domain.errors`:
 `Unavailable` (request not delivered), `Transient` (retry later), `OutcomeUnknown` (request may have been processed) or

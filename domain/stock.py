@@ -1,10 +1,10 @@
 """The stock aggregate: on-hand, allocated and backordered quantities of one SKU at one warehouse.
 
-`available = on_hand - allocated - backordered`, so backorders are served first-in, first-out and before new orders. An
+Backorders are served first-in, first-out. New orders can use only what is left: `on_hand - allocated - backordered`. An
 order only allocates stock; `on_hand` falls when the parcel ships.
 
-The state grows with the number of open orders. To avoid copying it for every decision, use `Ledger`, which is updated
-in place and can undo uncommitted events.
+The state grows with the number of open orders. `Ledger` is a mutable version of the state that avoids a copy for every
+command and can undo uncommitted events.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

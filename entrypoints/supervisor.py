@@ -1,7 +1,7 @@
-"""A process supervisor that starts, restarts and stops the child processes of `dev` and `demo`.
+"""Start, restart and stop the child processes of `orderwright dev` and `orderwright demo`.
 
-Each child runs in its own session, so Ctrl-C reaches only the supervisor, which then stops the children in stages. Each
-child also watches a pipe from the supervisor, and exits if the supervisor is killed.
+Each child runs in its own Unix session, so Ctrl-C reaches only the parent (the supervisor), which then stops the
+children in stages. Each child also watches a pipe from the supervisor, and exits if the supervisor is killed.
 """
 
 import os

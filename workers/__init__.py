@@ -1,4 +1,4 @@
-"""Long-running loops: step worker, relay, projector, intake, webhooks, alerts and the dead-letter consumer."""
+"""Background workers that accept and process orders, update read models, handle webhooks and send alerts."""
 
 # Import paths of earlier releases resolve to the aliases in `former_names`.
 if __name__ == "workers":

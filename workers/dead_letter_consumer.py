@@ -1,8 +1,8 @@
 """Dead-letter consumer: move messages from the broker's dead-letter queue to the database.
 
 A message is acknowledged only after its body and headers are committed. If the database is unavailable, the message is
-requeued after a pause. A redelivery after a crash is deduplicated by queue, message ID, body hash and copy ID. The
-consumer also periodically deletes reply queues left behind by killed producers.
+requeued after a pause. A message that the broker redelivers after a crash is stored only once. The consumer also
+periodically deletes the temporary reply queues of clients that crashed while submitting orders.
 """
 
 import hashlib

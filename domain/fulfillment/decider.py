@@ -1,8 +1,7 @@
-"""Business rules for a fulfillment: one parcel from one warehouse, or the digital lines of an order.
+"""Business rules for a fulfillment: one parcel from one warehouse, or the digital products of an order.
 
-The handover to the carrier is the point of no return: before it everything can be undone, after it only a return is
-possible. An intent event (`LabelStarted`, `HandOverStarted`) is recorded before each carrier call, and the fulfillment
-cannot be cancelled until the result of that call is known.
+A parcel can be cancelled only until it is handed over to the carrier. An event such as `LabelStarted` is recorded
+before each call to the carrier, and a cancellation must wait until the result of that call is known.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,6 @@
 """Business rules for warehouse picking: request or cancel a pick, split a parcel, and mark it as shipped.
 
-A shipment report describes something that already happened. It may arrive twice, or long after the parcel was
-cancelled.
+The rules allow for a warehouse that reports a shipment twice, or long after the parcel was cancelled.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """Business rules for cancelling an order or individual lines.
 
-A partial cancellation removes the units that are cheapest to cancel: first unplanned units, then backordered units,
-then units in the most recently planned parcels. A parcel still ships with its remaining units.
+A partial cancellation removes the units that are cheapest to cancel: first units not yet assigned to a warehouse, then
+backordered units, then units in the most recently planned parcels. A parcel still ships with its remaining units.
 """
 
 from collections import Counter

@@ -1,6 +1,7 @@
 """The state of an order, rebuilt from its events.
 
-Each unit is always in exactly one state: cancelled, assigned to a fulfillment, backordered or unplanned.
+Each ordered unit of a product is always in exactly one state: cancelled, assigned to a parcel, backordered, or waiting
+for stock allocation.
 """
 
 from collections import Counter

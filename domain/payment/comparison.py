@@ -1,7 +1,7 @@
-"""Compare the provider's state of a payment with the recorded one, and express the differences as events.
+"""Compare a payment as the payment provider reports it with the local record, and return events for the differences.
 
-The state must have been read after the last recorded payment event. Even so, a provider may answer from a lagging
-replica, so a capture or refund that is missing from its answer is never taken as undone.
+The caller must fetch the provider's data after the latest local payment event. The data can still be out of date, so a
+recorded capture or refund stays valid even if the provider does not list it.
 """
 
 from collections.abc import Iterator

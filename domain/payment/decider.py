@@ -1,8 +1,8 @@
 """Business rules for an order's payment: authorize, capture per parcel, and void the remainder.
 
-Before each gateway call, a `*Started` event records the idempotency key, which is derived from the operation and its
-sequence number, never from the attempt. At most one authorization is active and one operation is pending at a time. The
-captured amount never exceeds the authorized amount.
+Before each call to the payment gateway, an event records an idempotency key that stays the same across retries. At most
+one authorization is active and one operation is pending at a time. The captured amount never exceeds the authorized
+amount.
 """
 
 from collections.abc import Sequence

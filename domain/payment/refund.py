@@ -1,7 +1,7 @@
-"""Business rules for refunds. A refund is approved first, then paid through the gateway in one share per parcel.
+"""Business rules for approving refunds and paying them through the payment gateway.
 
-Approved refunds, excluding withdrawn ones, never exceed the captured amount, so repeated or concurrent requests cannot
-refund the same money twice.
+Each parcel is charged separately, so a refund is split across those charges. The total of the currently approved
+refunds never exceeds the captured amount, so repeated or concurrent requests cannot refund the same money twice.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,7 @@
-"""Derive what needs an operator's attention from an order's state. Closed orders can have items too.
+"""Find the problems of an open or closed order that an operator must handle, such as a dispute or a lost parcel.
 
-The `attention` read model stores these items, so a change to the rules or texts needs a migration that resets it.
+The `attention` read model stores the results. If you change the rules or messages here, add a database migration that
+resets that read model.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Compare the money that the shop has kept with the goods that it has shipped or will ship."""
+"""Compare what a customer has paid for an order, net of refunds, with the value of the goods shipped or to ship."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

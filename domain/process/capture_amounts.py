@@ -1,12 +1,12 @@
 """Calculate the amount to capture for each parcel of an order.
 
-The first n units of a line cost `amount * n // quantity`, so its parcels add up exactly however the line is split.
-Shipping and fees are charged with the first captured parcel and are kept if the rest is cancelled. Digital lines carry
-these charges only in an all-digital order.
+The first n units of an order line cost `amount * n // quantity`, so the parcel amounts always add up to the line total.
+The first parcel to be charged includes shipping and fees, even if the rest of the order is cancelled later. Digital
+products include them only if the order has no physical goods.
 
-Amounts paid outside the gateway are applied to the earliest parcels, and the gateway collects the excess. The running
-total is rounded down to the smallest increment that the gateway accepts, so a later parcel makes up the difference.
-External captures are a credit that pays for the next parcels.
+Money already received, such as a gift card or a capture made directly at the payment provider, reduces the next
+captures. Amounts are rounded down to an increment that the provider accepts, and a later capture collects the
+difference.
 """
 
 from collections import Counter

@@ -1,10 +1,8 @@
-"""Types for the job queue. A run is one job: the execution of one step for one order.
+"""Types for the job queue. A job executes one processing step, such as payment authorization, for one order.
 
-A run is identified by order, step, part and ordinal. `part` is the fulfillment number, or 0 for the whole order.
-`ordinal` distinguishes repetitions, such as a second authorization. It is derived from the events, so scheduling the
-same run twice yields one row. A timer is a run with a future due time.
-
-`Step` holds the stored names; `steps/definitions.py` defines each step.
+The code calls a job a "run". A job is identified by its order, its step, a parcel number (`part`, 0 for the whole
+order) and a repetition number (`ordinal`). All four come from the order's events, so scheduling a job twice creates
+only one row. A timer is a job that is due in the future.
 """
 
 from datetime import datetime

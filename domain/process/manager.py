@@ -1,13 +1,12 @@
 """The process manager: derives the jobs that an order needs next from its current state.
 
-`react` is level-triggered: it returns every job that should exist now. Each append evaluates it before and after the
-new events, and inserts and deletes job queue rows in the same transaction. As a result, a lost message or a crash
-cannot lose work, a late success triggers its own compensation (an authorization for a cancelled order schedules a
-void), and the job queue can be rebuilt from the events.
+`react` returns every job that should exist now. The transaction that stores new events also updates the job queue to
+match. A crash therefore cannot lose work, and the queue can be rebuilt from the events. Late results need no special
+handling: if a cancelled order's payment is authorized, `react` returns a job that voids it.
 
-`scheduling.py` has the rules for each step. This module adds one: a dead-lettered job blocks its order until an
-operator retries or resolves it. Cancellations, compensations and pending calls continue, and a shipped parcel is still
-tracked and captured, because its authorization would expire.
+A permanently failed job blocks its order until an operator handles the failure. Cancellations, compensating actions and
+external calls in progress continue. A shipped parcel is still tracked, and its payment is captured so that the
+authorization does not expire.
 """
 
 from msgspec.structs import replace

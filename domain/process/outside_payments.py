@@ -1,7 +1,7 @@
-"""What the shop owes for the part of an order that was paid outside the gateway, such as by gift card or marketplace.
+"""Calculate the refund due on the part of an order that was not paid through the payment gateway.
 
-That part pays for the first goods, so cancellations and refunds use up the gateway's part first. Orderwright cannot
-return it; an operator does. All amounts are in minor units.
+An example is a gift card. Cancellations and refunds reduce the gateway payment first, and only then the gift card
+payment. Orderwright cannot refund such a payment, so an operator must. Amounts are in minor currency units.
 """
 
 from collections import Counter

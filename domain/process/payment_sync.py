@@ -1,4 +1,4 @@
-"""Record what happened to an order's payments at the provider, and hold or release the order accordingly."""
+"""Record changes that the payment provider reports for an order, and put the order on hold or resume it as needed."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime

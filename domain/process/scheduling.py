@@ -1,15 +1,17 @@
-"""Scheduling rules: which jobs an order needs now, and when they are due. `manager.react` applies them.
+"""Scheduling rules: which jobs an order needs now, and when they are due.
 
-An order starts with risk assessment (cheap), then authorization (undone by a void), then allocation (undone at no
-cost). In addition:
+An order starts with the steps that are cheap or easy to undo: risk assessment, payment authorization and stock
+allocation. In addition:
 
-- A started external call stays scheduled until its result is known, whatever else happens.
-- A preorder's risk and checkout payment are checked immediately; the other steps wait for its release date.
-- A hold or an unknown payment outcome blocks the steps before the handover, but not those after it.
-- A cancellation waits for pending calls, then cancels the parcels that have not shipped.
-- A payment made at checkout is always looked up before the order closes, so that it can be voided or refunded.
-- Payment operations run one at a time: captures first, then refunds, then the void of the remainder.
-- While a payment sync is due, no step starts that moves money or releases goods. `steps/sync.py` requests the syncs.
+- A job that has called an external service stays scheduled until its result is known, whatever else happens.
+- A preorder's fraud risk and any payment made at checkout are checked immediately; the other steps wait for its release
+  date.
+- If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
+- A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
+- A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
+  voided or refunded.
+- Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
+- While an order waits for its current status from the payment provider, no step starts that moves money or goods.
 """
 
 from collections.abc import Iterator, Sequence

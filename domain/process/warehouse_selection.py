@@ -1,10 +1,11 @@
 """Choose which warehouses ship an order, based on available stock.
 
-Warehouses that serve the destination country are preferred, then those listed first. The rules, in order:
+Warehouses that serve the destination country are preferred, then those listed first in the settings. The rules, in
+order:
 
 - Use a single warehouse if one has everything.
-- Otherwise minimize parcels: repeatedly take the warehouse that covers the most remaining units, unless a smaller
-  combination of the first twelve ships as many.
+- Otherwise minimize parcels: repeatedly take the warehouse that covers the most remaining units. If fewer warehouses
+  can ship as many units, use those instead; this search covers only the twelve most preferred warehouses.
 - Backorder out-of-stock units at the preferred warehouse, or cancel them, according to the shipping policy.
 """
 

@@ -1,8 +1,11 @@
 """Reconcile payment events with an export from the payment provider's dashboard (one row per payment).
 
-The rows have no idempotency keys, so payments are matched by gateway reference. The export has no captured amount.
-Before API version 2025-03-31, `returned` included the uncaptured remainder, so the recorded captures lie between
-`amount - returned` and `amount`. Since then it does not, so any partial capture of the same authorized amount matches.
+Rows are matched by the provider's payment ID, because they have no idempotency keys. They also lack the captured
+amount, so this module can check only that the recorded amount is plausible.
+
+Before Stripe API version 2025-03-31, a row's refunded amount included money that was authorized but never captured,
+which gives a lower bound for the captured amount. Later versions give no such bound, so any partial capture is accepted
+if the authorized amounts agree.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

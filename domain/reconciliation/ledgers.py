@@ -1,7 +1,7 @@
-"""Reconcile payment events with the gateway's ledger, and orders with stock allocations and counts.
+"""Reconcile payment events with the payment gateway's transactions, and orders with stock records.
 
-These functions are pure; the caller reads the ledgers page by page. Differences are reported to an operator and never
-corrected automatically: an unknown outcome needs a status lookup, and data loss on either side needs investigation.
+These functions do no I/O. They report differences but never correct them, because an operator must first find the
+cause, such as a lost gateway response or lost data.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Compare an order's payment with the totals that the provider's API reports for it."""
+"""Compare an order's payment with the totals that the payment provider's API reports for it."""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta

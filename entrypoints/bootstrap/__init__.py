@@ -1,8 +1,8 @@
 """The composition root: the only package that imports infrastructure.
 
-CLI commands and long-running roles receive a `Runtime`, whose parts connect on first use. Entry points read through
-`runtime.queries` and administer the database through `runtime.maintenance`; `runtime.storage` is for this package only.
-`processes` builds the long-running roles. The names below are imported lazily to keep CLI start-up fast.
+CLI commands and background processes get their dependencies from a `Runtime` object, which opens connections on first
+use. Code outside this package must access the database through `runtime.queries` or `runtime.maintenance`, not
+`runtime.storage`. This package imports its exports lazily so that the CLI starts quickly.
 """
 
 from typing import TYPE_CHECKING

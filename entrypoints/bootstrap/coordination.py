@@ -1,4 +1,7 @@
-"""Build the stores for leases and live settings: PostgreSQL by default, or etcd if `coordination_url` is set."""
+"""Build the stores for distributed leases and for settings that can change without a restart.
+
+They use PostgreSQL by default, or etcd if the `coordination_url` setting is set.
+"""
 
 from collections.abc import Sequence
 from contextlib import closing

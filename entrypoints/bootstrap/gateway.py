@@ -1,4 +1,4 @@
-"""Access to the external services (payment, carrier, mail, risk, warehouse): adapters, health and statements."""
+"""Give access to the external services (payment, carrier, email, risk, warehouse), their health and their records."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack

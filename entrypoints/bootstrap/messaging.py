@@ -1,4 +1,4 @@
-"""Build the message broker connection and the publisher that wakes up workers."""
+"""Build the message broker connection and the publisher that notifies workers of ready jobs."""
 
 from contextlib import ExitStack, suppress
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Build the personal data use cases: erasure, export, encryption of legacy data and master key rotation."""
+"""Build the personal data operations: GDPR erasure and export, encrypting old plaintext data, and key rotation."""
 
 import time
 from collections.abc import Callable, Iterator

@@ -1,6 +1,6 @@
-"""Build the long-running processes (roles): step worker, order intake, dead-letter consumer, projector and relay.
+"""Build the long-running background processes, such as those that accept orders, run jobs and update read models.
 
-Each accepts a heartbeat, which its main loop updates for liveness checks.
+The main loop of each process updates a heartbeat, which liveness checks read.
 """
 
 from collections.abc import Callable, Iterable

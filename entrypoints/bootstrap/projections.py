@@ -1,4 +1,4 @@
-"""Load the custom projections named in the settings, and connect all projection operations to a database."""
+"""Load the custom projections named in the settings, and build the objects that update and rebuild projections."""
 
 import sys
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Connect the migration runner and privilege management to a database."""
+"""Build the objects that apply database schema migrations and grant PostgreSQL privileges."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""Give the CLI access to the simulator, a server of fake external services. Requires the `simulator` extra."""
+"""Give the CLI access to the simulator, a server of fake external services. Requires `orderwright[simulator]`."""
 
 from orderwright.infrastructure.simulator import Behavior, SimulatorConfig, serve
 from orderwright.infrastructure.simulator.ledger import LedgerInUse

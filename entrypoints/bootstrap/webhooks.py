@@ -1,4 +1,4 @@
-"""Build the components for incoming webhooks: signing secrets, parsers, the inbox and the status lookup."""
+"""Build the components that verify, parse and store incoming webhooks and find the order that each refers to."""
 
 import re
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""`orderwright attention`: list, dismiss and settle what needs an operator."""
+"""`orderwright attention`: list or dismiss problems that need an operator, and record refunds paid manually."""
 
 import shlex
 from typing import TYPE_CHECKING, Annotated, Any

@@ -1,4 +1,4 @@
-"""Run one command per row of a file. A rejected row is reported and does not stop the others."""
+"""Apply an order or stock change for each row of a file. A rejected row is reported and does not stop the others."""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol, TypeVar

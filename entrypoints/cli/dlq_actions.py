@@ -1,6 +1,6 @@
 """`orderwright dlq retry|discard|restore|edit|resolve`: operator actions on dead letters.
 
-Each action requires a reason and is stored as an event. `dlq_bulk` implements the bulk options of the first three.
+Each action requires a reason and is stored as an event.
 """
 
 import os

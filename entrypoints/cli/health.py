@@ -1,6 +1,6 @@
 """`orderwright health`: liveness and readiness probes for containers.
 
-For speed, `entrypoints.cli.main` normally runs the probe without importing this module.
+To start faster, the CLI normally runs the probe directly, without loading this Typer command.
 """
 
 from pathlib import Path

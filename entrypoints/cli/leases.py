@@ -1,4 +1,4 @@
-"""`orderwright leases`: show lease owners and expiry times."""
+"""`orderwright leases`: show which process holds each lease (a distributed lock with a timeout) and its expiry."""
 
 from dataclasses import asdict
 

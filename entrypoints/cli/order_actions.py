@@ -1,4 +1,4 @@
-"""CLI commands that change an order: `orderwright orders cancel|hold|release|change|collect|parcel`."""
+"""The `orderwright orders` subcommands that change an order, for example to cancel it or put it on hold."""
 
 import shlex
 import sys

@@ -1,4 +1,4 @@
-"""Commands for the long-running processes (roles): worker, relay, projector, intake and dlq-consumer.
+"""CLI commands that start the long-running background processes, such as `orderwright worker`.
 
 The first SIGTERM or SIGINT starts a graceful shutdown. A second one exits immediately.
 """

@@ -1,4 +1,4 @@
-"""`orderwright projections`: monitor, compare, switch, roll back and partition projections."""
+"""`orderwright projections`: monitor and partition projections, and compare, activate or roll back rebuilt tables."""
 
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any

@@ -1,4 +1,4 @@
-"""`orderwright services`: conformance checks and the OpenAPI specification for custom services."""
+"""`orderwright services`: print the HTTP API that a shop's own external service must implement, and test it."""
 
 import sys
 from dataclasses import asdict

@@ -1,4 +1,4 @@
-"""`orderwright subscriptions`: list and delete the subscriptions of Python programs."""
+"""`orderwright subscriptions`: list and delete the subscriptions through which Python clients receive events."""
 
 from dataclasses import asdict
 from typing import Annotated

@@ -1,6 +1,7 @@
 """Exit the process when a thread raises an unhandled exception, so that a broken process does not look healthy.
 
-Cleanup is skipped deliberately. Normal crash recovery takes over the work, and the supervisor sees a failure.
+The process deliberately exits without cleanup. Its work is recovered as after any crash, and a process supervisor such
+as systemd sees a failure exit code.
 """
 
 import os

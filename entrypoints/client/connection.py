@@ -1,4 +1,4 @@
-"""Open the runtime for the Python clients."""
+"""Load the settings and create the dependency container (`Runtime`) that the Python client classes use."""
 
 import logging
 

@@ -3,7 +3,7 @@
     with OrderProducer.connect() as producer:
         order_id = producer.submit({...})
 
-Orders are validated locally with the intake's rules, so an invalid order needs no round trip. Resubmitting the same
+Orders are validated locally with the server's rules, so an invalid order needs no round trip. Resubmitting the same
 order is safe after any error.
 """
 

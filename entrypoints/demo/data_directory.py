@@ -1,4 +1,4 @@
-"""Reset and lock the data directories of `demo` and `dev`.
+"""Reset and lock the data directories of `orderwright demo` and `orderwright dev`.
 
 A marker file identifies a demo directory. A reset removes only files that the demo generates, and never touches a
 non-empty directory without the marker.

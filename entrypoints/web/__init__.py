@@ -1,4 +1,4 @@
-"""The `web` role: an HTTP server for the admin dashboard and incoming webhooks.
+"""The HTTP server for the admin dashboard and incoming webhooks.
 
-Serve only the webhooks on a public address.
+Expose only the webhook endpoints to the internet; keep the dashboard on a private network.
 """

@@ -1,6 +1,6 @@
 """The web server process, which serves the dashboard, the webhook endpoints, or both.
 
-Applications that `--serve` does not name are never created, so no path can reach them.
+The `--serve` option selects which of the two to load. No URL can reach one that is not selected.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

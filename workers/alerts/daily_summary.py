@@ -1,4 +1,4 @@
-"""Render the daily summary on demand, for display or for delivery by another program."""
+"""Render the operators' daily status email as text, without sending it."""
 
 from datetime import UTC, datetime
 

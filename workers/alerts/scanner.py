@@ -1,4 +1,4 @@
-"""Scan the installation for alerts by running the `doctor` health checks and checking disk space."""
+"""Find problems to alert operators about by running the `orderwright doctor` health checks and checking disk space."""
 
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress

@@ -1,10 +1,10 @@
 """Alert deduplication and throttling: pure functions that decide when to send an email and what it reports.
 
-A persistent alert is reported once, together with all other new alerts, and emails are rate-limited. The daily summary
-repeats active alerts. An alert is resolved after it has been absent for a while, and the next email says so. A
-recurring alert is reported at most once an hour.
+New alerts are combined into one email. An alert that stays active is repeated only in the daily summary email. Once its
+health check has passed for a while, the next email reports it as resolved. An alert that keeps returning is reported at
+most once an hour.
 
-Alerts are identified by check name, so another order with the same problem first appears in the daily summary.
+There is one alert per health check, so a second order with the same problem does not trigger another email.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,8 +1,11 @@
-"""The worker that emails alerts to operators. Several may run; only the lease owner scans and sends.
+"""The worker that emails alerts to operators.
 
-A database outage makes the lease unavailable but must be reported, so the last owner continues from its in-memory
-state. State is saved after the mail server accepts an email. A crash in between causes a resend with the same
-Message-ID. If the mail server is unavailable, the worker retries after the next scan.
+If several instances run, a lease elects one leader to run the health checks and send email. During a database outage
+the last leader continues, so that it can report the outage.
+
+The worker records an email as sent after the mail server accepts it. After a crash between those two actions, it sends
+the email again with the same Message-ID. If the mail server is unavailable, the worker retries after the next round of
+health checks.
 """
 
 import threading

@@ -1,9 +1,11 @@
 """Consume orders published to the `ow_orders` queue, so that clients in any language can submit them.
 
-A message holds one JSON order or up to 100 as JSON Lines; its content type is ignored. It is acknowledged after the
-commit and the reply, so a crash causes a redelivery whose orders are recognized as duplicates. With `reply_to`, the
-sender receives each order's outcome. Unreadable messages become dead letters, as do rejected orders without a reply
-queue. Nothing is dropped except the digits of documents that contain card data.
+A message holds one JSON order or up to 100 as JSON Lines; its content type is ignored. If the message has a `reply_to`
+queue, the consumer replies with each order's outcome. It acknowledges the message last, so after a crash the broker
+redelivers it and orders already stored are skipped.
+
+Unreadable messages are stored as dead letters, as are rejected orders without a reply queue. Payment card numbers in
+them are masked.
 """
 
 import json

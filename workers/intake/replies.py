@@ -1,7 +1,8 @@
 """Send replies to clients that submit orders through the broker.
 
 A message is acknowledged only after its reply, so a crash in between can cause a duplicate reply. A reply that cannot
-be sent is dropped once the client has timed out. The order is stored, and resubmitting it reports that.
+be sent is dropped once the client has timed out. The order stays stored; a client that resubmits it is told that it is
+a duplicate.
 
 `reply_to` is untrusted. It must name an existing queue that is not one of the pipeline's own; otherwise a sender could
 create queues or inject messages into the pipeline.

@@ -1,13 +1,10 @@
 """The projector loop, which applies new events to the read models.
 
-After applying events, the projector sleeps as long as the iteration took (at least 10 ms), so batches grow with the
-load and it uses at most half a core while caught up. When idle, the pause doubles up to 250 ms. If no events have been
-appended for a while, it waits up to a few seconds for an append notification. `wake` interrupts any pause. Losing the
-database connection only causes a delay: each iteration is one transaction, and the next one reconnects.
+The loop sleeps after each batch for as long as the batch took, so it uses at most half a CPU core unless it is behind.
+It polls less often when idle. Each batch is one transaction, so a lost database connection only causes a delay.
 
-Multiple projectors divide the read model partitions evenly using leases; one without partitions stands by. The leases
-avoid duplicate work. The transaction that advances a checkpoint is fenced, so a projector that has lost its lease
-cannot commit.
+Several projectors can run. They use leases to divide the read model partitions evenly, and a projector that has lost
+its lease cannot commit.
 """
 
 import time

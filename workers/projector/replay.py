@@ -1,7 +1,7 @@
 """Rebuild read models by replaying all events, with progress and cancellation callbacks.
 
-Readers see no change until the final switch, so it is safe to cancel or kill a rebuild. Projections have no side
-effects that a replay could repeat.
+Queries use the old tables until the new ones are complete, so it is safe to cancel or kill a rebuild. A rebuild only
+writes tables; it never repeats a payment or an email.
 """
 
 from collections.abc import Callable, Sequence

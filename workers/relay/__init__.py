@@ -1,1 +1,1 @@
-"""The relay, which schedules retries and timers and requeues abandoned jobs."""
+"""The relay: a background process that notifies workers of due jobs and requeues the jobs of crashed workers."""

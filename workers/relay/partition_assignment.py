@@ -1,13 +1,11 @@
 """Divide job queue partitions and maintenance tasks among relay processes, which notify workers of ready jobs.
 
-The leases `relay:0`, `relay:1`, and so on cover the partitions; `relay:sweep` covers orphan recovery and cleanup. They
-only avoid duplicate work: a job is marked before its notification is sent, so it gets one notification even if two
-relays process its partition. A failure therefore causes extra work, never missed work:
+Each partition has a lease. One more lease covers maintenance, such as requeuing the jobs of crashed workers. Leases
+only avoid duplicate work: a relay marks a job in the database before notifying workers, so two relays never both
+notify.
 
-- If a partition has no owner, any relay handles its jobs once they have waited for one lease duration.
-- If the sweep lease has no owner, every relay still sweeps, at a longer interval.
-- If the lease store is unavailable, the relay handles everything.
-- Relays disagree on the partition count for at most a second, because they all poll the same row.
+If a lease has no owner, the other relays do its work after a delay. If the lease store is unavailable, every relay does
+all the work. Relays notice a change in the number of partitions within a second.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,14 +1,11 @@
-"""The relay loop: poll the job queue, wake workers for due jobs, and requeue the jobs of dead workers.
+"""The relay loop: poll the job queue, notify workers of due jobs, and requeue the jobs of crashed workers.
 
-The relay sends wake-ups (broker messages that signal ready jobs) for due, unclaimed jobs: retries, timers, and jobs
-whose first wake-up was lost in a crash or with the broker's data. Any number of relays can run. They partition the jobs
-by order ID hash, and one of them recovers orphaned jobs (see `workers/relay/partition_assignment.py`).
+The relay sends a broker message for each due job that no worker has claimed, such as a retry or a job whose first
+message was lost. It skips a job type that is paused, is blocked by a circuit breaker, or already has a backlog of
+messages.
 
-A step is skipped while its broker queue has a backlog, because more wake-ups would only accumulate. It is also skipped
-while it is paused or its circuit breaker is not closed. Other steps are unaffected.
-
-The relay polls four times a second while any job is due or in progress. Otherwise it sleeps for up to a few seconds,
-until the next job is due or an append notification arrives.
+It polls four times a second while jobs are due or running, and less often when idle. Several relays can run; they
+divide the jobs by a hash of the order ID.
 """
 
 import threading

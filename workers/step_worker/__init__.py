@@ -1,1 +1,1 @@
-"""The step worker, which claims jobs (step runs), executes order steps and calls external services."""
+"""The step worker, which claims queued jobs and executes order processing steps such as capturing a payment."""

@@ -1,8 +1,8 @@
 """Bulkhead that stops one slow external service from using all of a worker's capacity.
 
-A service may occupy at most twice as many slots as remain free. One slow service can therefore use two thirds of the
-capacity, a second one two thirds of the remainder, and so on. Other services still find free slots, and none are
-reserved for idle services.
+Each job in progress takes one of the worker's slots. The jobs of one service may occupy at most twice as many slots as
+remain free. One slow service can therefore use two thirds of the capacity, a second one two thirds of the remainder,
+and so on. Other services still find free slots, and none are reserved for idle services.
 """
 
 from orderwright.application.engine.order_runner import Inputs

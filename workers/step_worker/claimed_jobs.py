@@ -1,8 +1,8 @@
 """Track in memory the jobs that a worker has claimed and not yet finished.
 
 For each order, this module also queues the work that the worker must handle next, such as jobs to start and responses
-from external services. Queued work always belongs to a job tracked here, so the worker can safely return any other job
-that it has claimed to the job queue.
+from external services. If the database shows a job as claimed by this worker but it is not tracked here, the worker is
+not executing it and can safely return it to the job queue.
 """
 
 from collections import Counter

@@ -1,12 +1,11 @@
-"""Claim jobs from the job queue for a worker, by polling and in response to wake-ups.
+"""Claim jobs from the database job queue, by polling and when a broker message announces that jobs are ready.
 
-A wake-up is a broker message that signals ready jobs. The worker acknowledges it once the claim has committed. If the
-worker stays busy for too long, it acknowledges the message without claiming, and the relay process sends a new one
-later. Otherwise a broker with a visibility timeout (pgmq) would keep redelivering it and treat it as a poison message.
+The worker acknowledges the message after claiming the jobs. If it stays busy for too long, it acknowledges without
+claiming, because the broker could otherwise redeliver and eventually dead-letter the message. Unclaimed jobs are
+announced again later.
 
-The worker skips the jobs of a service that already uses its share of the worker's capacity. If a rate limit or circuit
-breaker restricts a service, the worker claims only the permitted number of jobs, oldest first. For jobs that may crash
-the worker, see `workers.step_worker.poison_jobs`.
+The worker skips jobs for an external service that already uses its share of the worker's capacity. If a rate limit or
+circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
 """
 
 from collections import Counter, deque

@@ -1,16 +1,18 @@
-"""The step worker's main loop: read queued messages, claim jobs, decide, append events and submit external calls.
+"""The step worker's main loop: claim jobs, run the business rules, store the events and call external services.
 
-The loop starts no threads and waits for messages only as long as the given timeout. The clock, randomness and calls are
-injected, so it also runs in a single-threaded simulation.
+The loop starts no threads and waits for messages only as long as the given timeout. The clock, randomness and external
+calls are injected, so it also runs in a single-threaded simulation.
 
 Failure handling:
 
-- Store unavailable: keep all queued work, clear cached state and raise `StoreUnavailable` so that the caller retries.
-- Version conflict: reload the order and decide again, a limited number of times.
+- Database unavailable: keep all queued work, clear cached state and raise `StoreUnavailable` so that the caller
+  retries.
+- Version conflict: reload the order and run the business rules again, a limited number of times.
 - Stale fencing token: another worker owns the order, so release its remaining jobs.
 - Lease lost: discard all in-memory state; the database is authoritative.
-- An order raises an exception: isolate it, then retry or dead-letter its jobs.
-- A store response is late or lost: release jobs that are claimed but not tracked, immediately and periodically.
+- Processing one order raises an exception: retry or dead-letter that order's jobs, and continue with the others.
+- A database response is lost: the worker may have claimed jobs without knowing it, so it releases any claimed job that
+  it is not executing. It also does this periodically.
 """
 
 from collections.abc import Iterable, Iterator

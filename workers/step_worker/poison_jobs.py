@@ -1,7 +1,7 @@
-"""Execute jobs that are suspected of crashing the worker in isolation, so that a crash affects no others.
+"""Run jobs that may have crashed a worker one at a time, so that another crash interrupts no other job.
 
 Once such a job has waited for a while, the worker stops claiming, finishes its in-flight jobs, and executes suspected
-jobs one at a time for a short session. It then does normal work for several times as long, so that neither kind of job
+jobs one at a time for a short period. It then does normal work for several times as long, so that neither kind of job
 starves the other.
 """
 

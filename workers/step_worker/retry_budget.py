@@ -1,7 +1,8 @@
 """Retry budget that prevents retry storms by limiting retries to a fraction of the calls to each service.
 
-When many calls fail at once, retries on top of the normal load can keep a service from recovering. A worker allows a
-fraction of its calls in the last minute, plus a fixed minimum for low-traffic periods. Further retries wait longer.
+When many calls fail at once, retries on top of the normal load can keep a service from recovering. Each worker limits
+its retries to a fraction of the calls that it made in the last minute, plus a fixed number for low-traffic periods. It
+postpones retries above that limit.
 """
 
 from collections import defaultdict, deque

@@ -1,12 +1,12 @@
 """Execute calls to external services concurrently, with one bounded pool per service.
 
 A slow service can exhaust only its own pool. The circuit breaker is checked before each call and updated afterwards.
-Responses and errors go to the worker's in-memory queue as they arrive. The in-process simulator never blocks, so it is
-called inline to avoid the overhead of a pool.
+Responses and errors go to the worker's in-memory queue as they arrive. Fake services that run in the same process never
+block, so they are called directly to avoid the overhead of a pool.
 
-Each adapter enforces its own deadline. A call that still exceeds the timeout here is abandoned: its job receives
-`OutcomeUnknown`, its thread or greenlet is replaced, and a late response is discarded. If too many calls to one service
-hang, or one greenlet blocks all others, the process exits so that it can be restarted.
+Each service client has its own timeout. As a fallback, this module abandons a call that runs too long: the call fails
+with `OutcomeUnknown`, its thread or greenlet is replaced, and a late response is discarded. If too many calls to one
+service hang, or one greenlet blocks all others, the process exits so that it can be restarted.
 """
 
 import time

@@ -1,8 +1,7 @@
 """Dead-letter job notifications that refer to nonexistent orders, so that an operator can trace the sender.
 
-Most wake-ups (broker messages that signal ready jobs) that lead to no claim are harmless duplicates. They are therefore
-checked on a background thread, with one query per message. Under overload some checks are skipped, which is safe
-because a stray wake-up has no effect.
+When a worker finds no job for a notification, a background thread checks whether the order exists. The thread skips
+some checks under overload. That is safe because such a notification changes nothing and is usually just a duplicate.
 """
 
 import threading

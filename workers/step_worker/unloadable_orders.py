@@ -1,7 +1,7 @@
-"""Reschedule or dead-letter jobs without loading their order, for orders that fail or crash the worker when loaded.
+"""Reschedule or dead-letter the jobs of an order that cannot be loaded without an error or a worker crash.
 
-No domain logic runs here. A dead-lettered job still appends `StepFailed` to the order's process stream, so that the
-process stops and `dlq` can retry it. The event is omitted only if that stream is itself unreadable.
+When it dead-letters a job, this module also stores a `StepFailed` event, unless the target event stream is unreadable.
+That event blocks the order until an operator acts, for example with `orderwright dlq retry`.
 """
 
 from collections.abc import Iterable

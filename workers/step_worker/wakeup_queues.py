@@ -1,8 +1,8 @@
 """Pause and resume a worker's broker subscriptions according to the steps that it can currently execute.
 
-Each step has a queue of wake-ups (broker messages that signal ready jobs). These stay in the broker while the step is
-paused or calls to its service are limited. The worker polls the database for the permitted jobs of a limited service,
-and claims no jobs of a paused step.
+Each order processing step has a broker queue whose messages announce ready jobs. The worker stops consuming that queue
+while an operator has paused the step. It also stops while a rate limit or circuit breaker restricts the step's external
+service; it then polls the database for as many jobs as the restriction allows.
 """
 
 from collections.abc import Callable, Iterable

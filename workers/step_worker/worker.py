@@ -1,9 +1,9 @@
 """The step worker's threads, watchdog and graceful shutdown.
 
-One thread runs the main loop (`workers.step_worker.loop`). The broker consumer, call pools and lease renewal only write
-to its in-memory queue. `run` acts as the watchdog: it enforces the shutdown grace period even if the store hangs, and
-ends the process if a thread dies or the loop is stuck. A partly failed worker would otherwise keep renewing the lease
-on jobs that it cannot finish. Other workers take over those jobs, and each job's crash count increases.
+One thread runs the main loop, and the other threads pass it messages through an in-memory queue. The watchdog enforces
+the shutdown grace period even if the database hangs, and ends the process if a thread dies or the loop is stuck. A
+partly failed worker would otherwise keep renewing the lease on jobs that it cannot finish. After the process exits,
+other workers take over those jobs.
 """
 
 import sys

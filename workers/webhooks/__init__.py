@@ -1,1 +1,1 @@
-"""Process stored incoming webhooks."""
+"""Process the incoming webhooks that the web server has saved in the database."""

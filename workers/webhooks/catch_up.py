@@ -1,4 +1,8 @@
-"""Copy the provider's event list into the webhook inbox, so that a lost or unconfigured webhook only causes a delay."""
+"""Poll the payment provider's API (Stripe) for events whose webhooks never arrived.
+
+Each event is saved in the same database table as incoming webhooks and is processed in the same way. Orders are
+therefore still updated if a webhook is lost or the shop has not set up webhooks.
+"""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta

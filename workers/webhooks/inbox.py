@@ -1,6 +1,8 @@
-"""Process incoming webhooks: request a payment sync for the affected order and expedite its jobs.
+"""Process the incoming webhooks that the web server has saved in the database.
 
-Webhooks may arrive twice, late or out of order. That is harmless, because the jobs read the current state.
+A webhook makes the affected order's waiting jobs due immediately. A payment webhook also schedules a job that fetches
+the payment's status from the payment provider. These jobs ask the external service for its current state, so duplicate,
+late or out-of-order webhooks are harmless.
 """
 
 from collections.abc import Callable, Sequence

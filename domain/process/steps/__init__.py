@@ -1,11 +1,10 @@
-"""The steps of the order pipeline as pure functions: `begin` builds a request and `conclude` records the response.
+"""The steps of order processing, such as capturing a payment, written as pure functions.
 
-Both return a `StepResult` with the events to append and, optionally, a request to an external service. The worker
-appends the events, including the intent, before it sends the request. A step never reports completion: its run is
-finished when the process manager no longer schedules it.
+A step's `begin` function returns events and, optionally, a request to an external service. The worker stores the
+events, sends the request, and passes the response to the step's `conclude` function, which returns more events. The
+step is finished when the process manager no longer schedules it.
 
-Steps that change stock declare their streams through `stock_to_begin` and `stock_to_conclude`. The worker locks them
-and loads them into the batch's `StockBook`.
+A step that changes stock declares which stock records it needs, so that the worker can lock and load them first.
 """
 
 from collections.abc import Sequence

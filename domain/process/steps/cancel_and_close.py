@@ -1,4 +1,4 @@
-"""The steps that cancel an order, expire its holds and authorizations, and close it."""
+"""The steps that cancel or close an order, and that handle an order on hold too long or an expired authorization."""
 
 from collections.abc import Sequence
 

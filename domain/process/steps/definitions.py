@@ -1,4 +1,4 @@
-"""Registry of pipeline steps, used for dispatch, circuit breakers, retry policies, labels and manual resolution."""
+"""Registry of the order processing steps, with each step's functions, display name and external service."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

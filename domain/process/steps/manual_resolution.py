@@ -1,7 +1,8 @@
 """Let an operator resolve an external call whose outcome is unknown, or a parcel that is stuck in transit.
 
-A call that succeeded is recorded as if the service had just responded. A call that did not is closed without effect; it
-can then be retried with a new idempotency key, or the order can be cancelled.
+If the operator confirms that the call succeeded, this module records the same events as for a successful response.
+Otherwise it records that the call had no effect. The operator can then retry the call, with a new idempotency key, or
+cancel the order.
 """
 
 from typing import cast, get_args

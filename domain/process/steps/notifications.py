@@ -1,4 +1,4 @@
-"""The step that emails the customer: selects the template and its variables. `scheduling` decides when it runs."""
+"""The step that emails the customer about an order. It selects the email template and its variables."""
 
 from collections.abc import Sequence
 

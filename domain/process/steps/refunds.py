@@ -1,7 +1,7 @@
-"""Calculate and approve refunds, and pay them through the gateway.
+"""Calculate and approve refunds, and pay them through the payment gateway.
 
 A refund that is rejected, or fails after it was issued, is dead-lettered without blocking the order. An operator
-retries it or marks it as paid elsewhere.
+retries it or marks it as paid by other means.
 """
 
 from collections import Counter

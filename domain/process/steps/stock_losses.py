@@ -1,7 +1,7 @@
-"""Remove allocations from orders when lost or damaged stock exceeds the unallocated quantity.
+"""Take reserved stock back from orders when loss or damage leaves a warehouse with too few units.
 
-The newest allocations are removed first and their units are planned again. Parcels with a pending carrier call, or at a
-warehouse service, are skipped because they may already have shipped.
+The newest reservations are removed first, and those orders go through stock allocation again. A parcel keeps its stock
+if it may already have shipped: a call to the carrier is in progress, or an external warehouse is picking it.
 """
 
 from collections.abc import Collection

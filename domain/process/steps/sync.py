@@ -1,7 +1,7 @@
-"""The step that reads an order's payments from the provider, and the rules for which steps need that first.
+"""The step that fetches the current status of an order's payments from the payment provider.
 
-The run's ordinal is the version of the payment stream. Any payment event during the read replaces the run, and the
-outdated response is discarded.
+This module also decides which other steps must wait for that status. If a new payment event is stored during the
+request, the response may be outdated, so the worker discards it and asks again.
 """
 
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""Administration views: live settings, read models, users and the audit log."""
+"""Dashboard views for administrators: runtime settings, read models, users and the audit log."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The home page, which lists everything that needs an operator, and the forms that dismiss or settle an item."""
+"""The dashboard home page: problems that need an operator, with forms to dismiss one or record a manual refund."""
 
 from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.validation import one_of

@@ -1,8 +1,11 @@
 """Authenticate dashboard requests.
 
-Three methods are tried in order: the user header of a configured proxy, a session cookie, and the access key that the
-server prints at startup. The key works only from this machine and only until a user exists. A loopback address alone
-proves nothing: a local reverse proxy also connects from it, and another site can direct a local browser here.
+Three methods are tried in order: the username header set by a trusted reverse proxy, a session cookie, and the access
+key that the server prints at startup. The key works only from localhost and only until the first user account is
+created.
+
+Requests from localhost must authenticate too, because they may come from a reverse proxy or be triggered by a malicious
+website in a local browser.
 """
 
 import hashlib

@@ -1,7 +1,8 @@
 """Show the exact effect of an irreversible action, and apply it only after the operator confirms that effect.
 
-A form posts an empty `confirmed` field and gets the review page. That page posts the same input with a digest of the
-effect, so the server keeps no state. A POST without the field, as earlier releases sent it, is applied directly.
+Submitting a form with an empty `confirmed` field returns a preview page. Confirming the preview resubmits the form with
+a hash of the previewed changes, so the server keeps no state. For backward compatibility, a POST without a `confirmed`
+field skips the preview.
 """
 
 import re

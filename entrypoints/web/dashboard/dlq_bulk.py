@@ -1,8 +1,8 @@
-"""Retry, discard or restore all matching dead letters, one batch per request.
+"""Retry, discard or restore all dead letters that match a filter, one batch per request.
 
 Each response contains the form for the next batch. The form carries the progress, so the server keeps no state and the
-operator can stop at any time. The first batches are small so that problems show early. As with `orderwright dlq`, dead
-letters created after the start are skipped.
+operator can stop at any time. The first batches are small so that problems show early. Dead letters created after the
+operator started the action are skipped.
 """
 
 from datetime import datetime

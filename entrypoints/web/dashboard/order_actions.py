@@ -1,4 +1,4 @@
-"""Dashboard forms that run a command on an order, with the signed-in user as the actor."""
+"""Dashboard forms that change an order and record which signed-in user made the change."""
 
 from datetime import timedelta
 from enum import StrEnum

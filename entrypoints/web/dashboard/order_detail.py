@@ -1,4 +1,4 @@
-"""The order page and the forms of its actions, read from the event store."""
+"""The dashboard page that shows one order, loaded from the event store, with forms to change it."""
 
 from collections import Counter
 from functools import partial

@@ -1,7 +1,8 @@
-"""Incoming webhooks from Stripe (/webhooks/stripe) and custom services (/webhooks/services).
+"""Incoming webhooks from Stripe (/webhooks/stripe) and a shop's own integrations (/webhooks/services).
 
-An endpoint verifies the signature, stores the event in the inbox and then responds. The inbox processor triggers a
-status lookup, so that the order continues at once. Polling detects the same changes later.
+An endpoint verifies the signature, saves the webhook in the database and responds. A background worker then fetches the
+current status from the sending service and updates the order. If a webhook is lost, periodic polling finds the same
+change later.
 """
 
 from typing import TYPE_CHECKING

@@ -1,7 +1,8 @@
-"""Webhook endpoints: verify a request's signature and store it as a `WebhookEvent`.
+"""Webhook endpoints: verify a request's signature and store its payload as a `WebhookEvent`.
 
 The status is 200 if the event is stored or irrelevant, 400 if the signature or body is invalid, and 503 if the database
-is unavailable, so that the sender retries. A rejected request costs a hash and no database query.
+is unavailable, so that the sender retries. Rejecting a request needs no database query, so invalid requests put no load
+on the database.
 """
 
 import time
