@@ -1,1 +1,1 @@
-"""Use cases, and the ports that they need. Imports only the domain."""
+"""The application layer: use cases and the interfaces (ports) that they need. It depends only on the domain layer."""

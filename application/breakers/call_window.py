@@ -1,4 +1,4 @@
-"""Sliding window of a process's recent calls to an external service, used to decide when to open its breaker.
+"""Track recent calls to an external service in a sliding window, to decide when to open its circuit breaker.
 
 The window is bounded by call count and age. Either of two rules trips the circuit breaker:
 

@@ -1,10 +1,8 @@
 """Circuit breaker interfaces used by workers.
 
-`Gate` decides whether a call to an external service is allowed. `Grants` decides how many jobs a worker may claim for a
-service whose calls are limited. `Breakers` combines both.
+A worker uses them to ask whether it may call an external service, and how many jobs it may start for that service.
 
-`application.breakers.shared_breakers` has the real implementation; `AllClosed` allows every call. Implementations must be
-thread-safe. A `dependency` argument is the name of an external service.
+Implementations must be thread-safe. A `dependency` argument is the name of an external service.
 """
 
 from typing import Protocol

@@ -1,10 +1,7 @@
 """One process's in-memory state for a circuit breaker.
 
-It holds a copy of the breaker's database row, the results of recent calls, and unused grants (permissions to call the
-service while the breaker limits calls).
-
-`_lock` is held only briefly; `update_lock` is held for a round trip to the store. While the breaker is closed, only the
-call window needs a lock.
+The state consists of a copy of the breaker's database row, the results of recent calls to the external service, and the
+calls that the breaker has approved but the process has not made yet.
 """
 
 import threading
@@ -23,6 +20,9 @@ class LocalBreakerState:
     """Local state for one service.
 
     `unsynced` is true if the last change is not stored yet. Float times are monotonic.
+
+    `_lock` is held only briefly; `update_lock` is held for a database round trip. While the breaker is closed, only the
+    call window needs a lock.
     """
 
     def __init__(self, dependency: str, limits: Limits, now: float) -> None:

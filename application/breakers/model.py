@@ -1,28 +1,13 @@
-"""Circuit breaker data model: states, thresholds, state machine inputs and outputs, and the storage interface.
+"""Data types for circuit breakers: states, thresholds, state machine events and the storage interface.
 
-Each external service has one breaker, shared by all workers. `state_machine.apply` implements the transitions:
+Each external service has one circuit breaker, shared by all workers. The breaker is in one of four states:
 
-        too many failures                 call requested after timeout
-    closed ──────────────► open ─────────────────────────────────────► half-open
-      ▲  │                 ▲ ▲        the probes failed                  │   │
-      │  │ rate limited    │ └────────────────────────────────────────── ┘   │
-      │  ▼                 │ too many failures                               │
-    recovering ────────────┘ ◄───────────────────────────────────────────────┘
-      no backlog is left           the probes succeeded
+- Closed: workers call the service normally. Too many failures open the breaker.
+- Open: workers make no calls. After a timeout, which grows each time the breaker reopens, it becomes half-open.
+- Half-open: workers make a few trial calls. The breaker starts recovering if they succeed, and reopens if they fail.
+- Recovering: workers process the backlog of jobs at a limited rate. The breaker closes when the backlog is empty.
 
-- Open: no calls are allowed. The timeout grows each time the breaker reopens.
-- Half-open: a few permits for probe calls are issued across all processes. A crashed process's permit expires.
-- Recovering: the backlog is released slightly above the normal call rate until it is empty. If that takes much longer
-  than the outage explains, the rate was measured during low traffic, so it doubles periodically to ensure that recovery
-  ends.
-
-A pause requested by the service (Retry-After) applies in every state. A single rate-limit response may concern only one
-request, so it pauses other calls only briefly. An operator can force a breaker open or closed, for a fixed time or
-until it is set to `auto`.
-
-Invariants: a half-open phase allows at most `permits` calls, excluding those of crashed processes; every call needs
-permission unless the breaker is closed; time and successful calls are enough to return to closed. `now` is the database
-time, and random values are passed in with the inputs.
+An operator can force a breaker open or closed, either for a fixed time or indefinitely.
 """
 
 from collections.abc import Mapping, Sequence

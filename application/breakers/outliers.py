@@ -1,9 +1,11 @@
 """Outlier detection: distinguish failures caused by one order from a service outage.
 
-During an outage, calls fail for every order. An order that repeatedly fails while others succeed in between is an
-outlier: its failures use up its own attempts and do not count toward the circuit breaker. Otherwise two such orders
-would keep opening the breaker of a low-traffic shop, have their attempts restored each time, and never be
-dead-lettered.
+During an outage, calls to an external service fail for every order. An outlier is an order whose calls keep failing
+while calls for other orders succeed. Its failures count toward its own retry limit, and the circuit breaker ignores
+them.
+
+Without this rule, two outliers could keep opening the circuit breaker of a low-traffic shop. Failures during an outage
+do not count toward the retry limit, so workers would retry those orders forever.
 """
 
 from collections.abc import Iterable

@@ -1,8 +1,7 @@
 """Rate limiter that caps how many jobs per second all workers together start for an external service.
 
-A worker must take a token from a shared token bucket for each such job, and claims the oldest jobs first. It never
-starts one directly after a broker message or the previous step. Unlike during an outage, a failed call still counts
-toward the job's retry limit.
+A worker takes one token from a shared token bucket for each rate-limited job. It always takes these jobs from the job
+queue, oldest first, so a new job cannot skip ahead. A failed call still counts toward the job's retry limit.
 """
 
 from collections.abc import Mapping

@@ -1,7 +1,8 @@
-"""Give jobs back the retry attempts and retry time that they used up during a service outage.
+"""Keep an outage of an external service from counting toward the retry limits and retry deadlines of jobs.
 
-Attempts are restored immediately, and again shortly afterwards to cover failures that were still being recorded. If the
-store is unavailable, the update is retried at the next refresh.
+A worker that detects an outage subtracts the attempts that failed during it from each job's attempt count. It repeats
+this shortly afterwards, to include failures that were still being recorded. If the database is unavailable, the worker
+tries again later.
 """
 
 import threading

@@ -1,16 +1,10 @@
-"""Circuit breakers shared by all worker processes (the fleet) through the database.
+"""Circuit breakers that all worker processes share through the database.
 
-While a breaker is closed, a call needs no database round trip: the process checks its cached state beforehand and
-records the result in a local window. Changes that affect all processes (opening, permits, tokens, pauses) use
-compare-and-set on the shared row: read it, apply the state machine, write it if the version is unchanged, and otherwise
-retry. While the database is unavailable, the state machine runs on the cached copy. Afterwards the stored state takes
-precedence, and breakers that opened in the meantime are reported to the database.
+Each breaker is one database row, which workers cache and update with optimistic locking. While a breaker is closed, a
+worker checks only its cached copy before calling the external service.
 
-The process that opens a breaker restores the attempts that jobs spent on the preceding failures. So does a process that
-finds a service unreachable after some of its calls were interrupted. When a breaker closes, the duration of the outage
-is excluded from the retry deadline of earlier failures.
-
-Shared timestamps use the database clock, advanced by the monotonic clock. Call windows use only the monotonic clock.
+If the database is unavailable, each worker updates its cached copy instead. When the database is back, the worker
+reloads the rows and saves any breaker that it opened in the meantime.
 """
 
 import threading
@@ -73,7 +67,15 @@ OUTAGE_START_MARGIN = timedelta(seconds=5)
 
 
 class FleetBreakers:
-    """Database-backed implementation of `Breakers`. Thread-safe; blocks only on the store."""
+    """Database-backed implementation of `Breakers`. Thread-safe; blocks only on the store.
+
+    The process that opens a breaker restores the retry attempts that jobs spent on the preceding failures. So does a
+    process that finds a service unreachable after some of its calls were interrupted. When a breaker closes, the
+    duration of the outage is excluded from the retry deadlines of jobs that failed earlier.
+
+    Shared timestamps use the database clock, advanced by the monotonic clock. Call windows use only the monotonic
+    clock.
+    """
 
     def __init__(  # noqa: PLR0913 - the simulation injects the clock and the random source
         self,

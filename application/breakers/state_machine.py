@@ -1,6 +1,6 @@
-"""The circuit breaker state machine, as pure functions over the types in `application.breakers.model`.
+"""The state transitions of a circuit breaker, implemented as pure functions.
 
-Each input type has its own handler. Every state change goes through `_transition`, which also records it.
+`apply` takes a breaker and an event, such as the result of a trial call, and returns the updated breaker.
 """
 
 from dataclasses import replace
@@ -35,7 +35,19 @@ StateAndOutputs = tuple[Breaker, tuple[Output, ...]]
 
 
 def apply(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> StateAndOutputs:
-    """Apply an input to the breaker. Return the new breaker and the resulting grants and transitions."""
+    """Apply an input to the breaker. Return the new breaker and the resulting grants and transitions.
+
+    `now` is the database time, and `event` supplies any random values. The transitions follow these rules:
+
+    - Every call needs permission unless the breaker is closed. Time and successful calls are enough to close it.
+    - A half-open phase allows at most `limits.permits` trial calls. The permit of a crashed process expires and is not
+      counted.
+    - Recovery runs slightly above the normal call rate. If it takes much longer than the outage explains, that rate was
+      measured during low traffic, so it doubles periodically. Too many failures reopen the breaker.
+    - Rate limiting by the service moves a closed breaker to recovering.
+    - A pause that the service requests (Retry-After) applies in every state. A single rate-limit response may concern
+      only one request, so it pauses other calls only briefly.
+    """
     breaker, lapsed = expire_override(breaker, now)
     after, outputs = _dispatch(breaker, event, now, limits)
     return after, (*lapsed, *outputs)

@@ -1,4 +1,4 @@
-"""Commands that take an item off the needs-attention list."""
+"""Commands that remove an entry from the list of problems that need an operator's attention."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

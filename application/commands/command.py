@@ -1,4 +1,4 @@
-"""Base classes of commands. A new use case subclasses one of them and needs no registration."""
+"""Base classes for commands that change orders or stock. To add a command, subclass one of them."""
 
 import re
 from abc import ABC, abstractmethod

@@ -1,7 +1,7 @@
-"""Idempotency keys: how they are stored, and how the earlier use of one is found.
+"""Use idempotency keys to detect that a command, such as a refund, has already been executed.
 
-A repeated request is compared with the events that its key produced. No fingerprint of the request is stored, so
-nothing derived from personal data outlives an erasure, and keys from earlier releases are checked in the same way.
+The caller's key is stored in the metadata of the events that the command produces. When a caller sends the same key
+again, this module finds those events, so that the command handler can compare them with the new request.
 """
 
 from collections.abc import Sequence
@@ -27,7 +27,11 @@ def command_id(command: OrderCommand | StockCommand, key: str) -> str:
 
 
 def find_earlier(command: OrderCommand, key: str, history: Sequence[RecordedEvent]) -> Transition | None:
-    """Return what this operation did under this key, given all events of the order."""
+    """Return what this operation did under this key, given all events of the order.
+
+    Requests are compared with events because a stored request hash would be derived from personal data and would remain
+    after a GDPR erasure. Comparing events also works for keys that earlier releases stored.
+    """
     if not key:
         return None
     order_id, current = encode_id(command.order_id), command_id(command, key)

@@ -1,4 +1,4 @@
-"""Commands that cancel, hold, release or redirect an order."""
+"""Commands that cancel an order, put it on hold, release the hold or change the shipping address."""
 
 from collections import Counter
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Write off stock and update the orders that lose their allocation, in one transaction."""
+"""Write off stock and, in the same transaction, update the orders for which that stock was reserved."""
 
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING

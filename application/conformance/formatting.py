@@ -1,4 +1,4 @@
-"""Format responses and errors for conformance reports, using the `result` names of the HTTP protocol."""
+"""Format an external service's responses and errors as text for the report of `orderwright services check`."""
 
 from datetime import datetime, timedelta
 

@@ -1,7 +1,4 @@
-"""Dead-letter queue (DLQ) management: inspect, retry, edit, discard, restore and resolve failed jobs and messages.
-
-The CLI and the dashboard both use `DeadLetterManager`. `Redrive` applies one action to many dead letters.
-"""
+"""Dead-letter queue (DLQ) management: inspect, retry, edit, discard, restore and resolve failed jobs and messages."""
 
 from orderwright.application.dead_letters.bulk_actions import Redrive, RedriveProgress
 from orderwright.application.dead_letters.decision import Outcome

@@ -1,7 +1,8 @@
-"""Apply one action to all dead letters that match a filter, in rate-limited batches.
+"""Apply one action, such as a retry, to all dead letters (failed jobs and rejected messages) that match a filter.
 
-Processed dead letters no longer match, so rerunning an interrupted command resumes it. Failures that occur after the
-start are excluded; otherwise retrying a broken step would never end.
+The action runs in rate-limited batches. Processed dead letters no longer match the filter, so an operator can resume an
+interrupted command by running it again. The command skips failures that occur after it starts; otherwise it would retry
+a job that always fails forever.
 """
 
 from collections.abc import Callable, Sequence

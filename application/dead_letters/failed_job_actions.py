@@ -1,8 +1,8 @@
 """Work out what to store when an operator retries, discards, restores or resolves a failed job.
 
-Each decision appends an event to the order's process stream and updates the job queue to match. If the order does not
-exist, the dead letter can only be discarded, and the event goes to its own stream. If a job queue rebuild has removed
-the job's row, the retry recreates it in the same append request.
+Each action produces an event for the job's order and a matching job queue update. If the order does not exist, the
+operator can only discard the job, and the event goes to a separate stream. If the job's row is missing from the job
+queue, a retry recreates the row in the same transaction.
 """
 
 from collections.abc import Sequence

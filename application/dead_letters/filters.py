@@ -1,4 +1,4 @@
-"""Parse the filter expressions that select dead letters for listing and for single or bulk actions.
+"""Parse the filter expressions with which operators select dead letters (failed jobs and rejected messages).
 
     step=capture,void reason~timeout since=2h order=A-1 state=open group=1f2e3d4c
 
@@ -6,9 +6,9 @@ Terms are separated by spaces and must all match. A comma separates alternatives
 `!~` match a substring, ignoring case. `since` and `until` take an age (`90s`, `30m`, `2h`, `7d`) or a time
 (`2026-11-23T12:00`, in the shop's time zone by default).
 
-Quote a value that contains spaces: reason~"not found". Quotes are optional after `~` if no word looks like a term. In
-an order ID, a space can be written as %20 and a comma as %2C. `state=any` selects all states; without a `state` term,
-the caller's default applies.
+Quote a value that contains spaces: reason~"not found". Quotes are optional after `~` unless a word of the value could
+be read as another filter term. In an order ID, a space can be written as %20 and a comma as %2C. `state=any` selects
+all states; without a `state` term, each command uses its own default state.
 """
 
 import re

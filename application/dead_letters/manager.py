@@ -1,7 +1,8 @@
 """Let operators inspect, retry, edit, discard and resolve dead letters (failed jobs and rejected messages).
 
 Each action is one transaction that updates the dead letter, records an event and reschedules the job if needed. The
-manager locks the order and the dead letter before writing, and reports if another operator has changed it.
+manager locks the order and the dead letter before writing, and reports if another operator has changed the dead letter
+first.
 
 To retry a message, the manager validates and republishes it before the commit. After a crash in between, the dead
 letter stays open and can be retried safely, because consumers tolerate duplicate messages.

@@ -1,7 +1,8 @@
 """Work out what to store and publish when an operator retries, edits, discards or restores a rejected message.
 
-Each decision appends an event to the dead letter's stream. A retry republishes the message to its recorded origin
-queue. It is rejected if the body is truncated or the queue is unknown (a sender can put any name in a header).
+Each action is recorded as an event. A retry republishes the message to the queue that it came from. The retry is
+refused if the stored message body is truncated. It is also refused if the pipeline does not know that queue, because
+the queue name comes from a header that any sender can set.
 """
 
 import ast

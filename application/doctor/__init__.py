@@ -1,4 +1,4 @@
-"""Read-only health checks. Each finding names the command that fixes it.
+"""The read-only health checks of `orderwright doctor`. They report problems and the commands that fix them.
 
 A check is skipped if one that it depends on has failed, so that each cause is reported once.
 """

@@ -1,4 +1,4 @@
-"""Health checks that personal data is encrypted and that the master key is secret and current."""
+"""Health checks for the encryption of personal data and for the master key that protects customers' encryption keys."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol

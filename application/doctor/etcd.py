@@ -1,4 +1,4 @@
-"""Health checks for the optional etcd cluster: members, quorum, alarms and loss of lease history."""
+"""Health checks for the optional etcd cluster: members, quorum, alarms and data loss after a wipe or restore."""
 
 from collections import Counter
 from collections.abc import Iterator

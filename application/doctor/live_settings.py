@@ -1,4 +1,7 @@
-"""Health checks for live (runtime-changeable) settings: lost changes, paused steps and outdated processes."""
+"""Health checks for the settings that operators can change at runtime.
+
+The checks report lost changes, pipeline steps that an operator has paused, and processes that still use old settings.
+"""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path

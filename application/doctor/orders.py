@@ -1,7 +1,7 @@
-"""Health checks for orders: stuck orders, unreleased authorizations, and late parcels.
+"""Health checks that find stuck orders, payment authorizations that were never released, and late parcels.
 
-The quick check selects candidates with one query and reads only their events. The full audit derives the jobs of every
-order, so it also finds an order that has lost just one of several jobs.
+The quick check finds possibly stuck orders with one query and reads only their events. The full check computes the jobs
+that every order should have, so it also finds an order with just one of several jobs missing from the job queue.
 """
 
 from collections.abc import Callable, Iterator, Sequence

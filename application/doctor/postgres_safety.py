@@ -1,4 +1,4 @@
-"""Health checks for PostgreSQL conditions that the reliability guarantees depend on."""
+"""Health checks for PostgreSQL: write protection of stored events, blocking transactions and resource limits."""
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,7 @@
-"""Health check that detects a stall in fulfillment planning (stock allocation) and finds its cause.
+"""Health check that detects when workers have stopped allocating stock to orders, and finds the cause.
 
-Planning calls no external service, so no circuit breaker reports it, and a claimed job does not count as overdue. The
-only symptom is that orders are waiting while none has been planned recently.
+Other checks miss this problem: allocation has no circuit breaker, and a job that a worker has started is never reported
+as overdue. The only symptom is that orders are waiting while none has been allocated stock recently.
 """
 
 from collections.abc import Callable, Iterator

@@ -1,11 +1,11 @@
 """Process a batch of orders: load their state, run their steps and append all resulting events together.
 
-Orders that change stock are processed in a transaction that locks the stock, reads its new events, decides and appends.
-Two workers that allocate the same SKU therefore run in sequence instead of conflicting. Other orders need no lock
-before the append. Orders and stock are cached and updated after each append, so a worker reads an order only once.
+To change stock, a worker locks the stock, reads its latest events and appends new ones in one transaction. Two workers
+that allocate the same SKU therefore take turns instead of conflicting. Orders that change no stock need no such lock.
+The worker caches orders and stock, so it reads each order only once.
 
-The batch is split into smaller parts if much of its stock is uncached or a transaction has failed. Some orders then
-advance immediately, and no part holds its locks for long.
+The worker splits a batch if it must load many uncached SKUs or if a transaction has failed. Smaller batches let the
+first orders finish sooner and hold locks for less time.
 """
 
 from collections import defaultdict

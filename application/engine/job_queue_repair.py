@@ -1,8 +1,8 @@
 """Rebuild missing job queue rows from the events, and find stuck orders.
 
-The process manager derives every row from the events, so rows lost to a restore or a manual mistake can be recreated.
-If a row is recreated for a job that has just finished, the worker that claims it drops it. Both operations page through
-the whole event log in constant memory while the system is running.
+An order's events determine which jobs it needs, so jobs lost to a backup restore or an accidental deletion can be
+recreated. If the rebuild recreates a job that has just finished, a worker discards the duplicate. The rebuild and the
+search both use constant memory and are safe while workers are running.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,10 +1,7 @@
-"""Execute the claimed jobs of one order in memory, and return the events and job queue changes to store.
+"""Execute the jobs of one order in memory, and return the events and job queue changes to store.
 
 This module performs no I/O. It keeps executing the order's next steps until one needs an external service. It then
 records that the call is starting and returns the request for the worker to send.
-
-A follow-up job that this worker will execute itself is stored as already claimed; the code calls it "carried". A job
-that needs stock which is not loaded yet is also stored this way, and starts in the next batch.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -134,7 +131,11 @@ def view_of(order_id: str, events: Iterable[RecordedEvent]) -> OrderView:
 
 
 def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, rules: RunnerOptions) -> AdvanceResult:
-    """Apply the inputs to the order and run every follow-up step that can run now."""
+    """Apply the inputs to the order and run every follow-up step that can run now.
+
+    A follow-up job that this worker will execute itself is stored as already claimed; the code calls it "carried". A
+    job that needs stock which is not loaded yet is also stored this way, and starts in the next batch.
+    """
     reach("before_turn", order.view.order_id)
     runner = _OrderRunner(order, context, rules)
     for run, response in inputs.responses:

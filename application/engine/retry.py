@@ -1,9 +1,13 @@
-"""Retry policy for failed steps. This is the only retry layer; attempts are counted in the database.
+"""Decide whether and when to retry a failed job. Attempts are counted in the database, and no other layer retries jobs.
 
-Backoff is exponential with full jitter, so workers that fail together do not retry together. A service's Retry-After
-value is the minimum delay. A failure does not count as an attempt if the service was unreachable or throttling, if the
-retry budget is exhausted, or if the service's circuit breaker is not closed (unless only this order fails; see
-`application.breakers.outliers`).
+Backoff is exponential with full jitter, so workers that fail together do not retry together. If an external service
+sends a Retry-After value, that is the minimum delay.
+
+A failure does not count toward the job's retry limit in these cases:
+
+- The service was unreachable or rate-limited the call.
+- The retry budget, which caps retries across jobs, is used up.
+- The service's circuit breaker is not closed, and the failures are not specific to this order.
 """
 
 from collections.abc import Callable, Mapping

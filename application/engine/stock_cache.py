@@ -1,8 +1,7 @@
 """Per-worker cache of stock state, which minimizes reads while stock locks are held.
 
-Before locking, stock is loaded from its snapshot and updated, unless it was refreshed recently. Under the lock, only
-newer events are read. A worker saves a new snapshot when its append crosses the snapshot interval, or when it had to
-read at least that many events.
+A worker loads a SKU's latest snapshot and later events before it locks the SKU. While it holds the lock, it reads only
+the events added since then. The worker saves a new snapshot after a set number of events.
 """
 
 from collections import Counter, OrderedDict

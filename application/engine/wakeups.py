@@ -1,8 +1,8 @@
 """Notify workers of new jobs through the broker after a commit, on a best-effort basis.
 
-A broker outage must not fail committed work; the relay process sends missed notifications later. An unresponsive broker
-blocks for the full confirmation timeout, so workers send from a background thread with a bounded buffer that drops the
-overflow.
+A failed notification is not an error, because a separate process (the relay) sends missed notifications later.
+Publishing to an unresponsive broker blocks until a timeout, so workers publish from a background thread. If that
+thread's buffer is full, further notifications are dropped.
 """
 
 import threading

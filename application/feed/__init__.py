@@ -1,1 +1,1 @@
-"""The event feed: stored events in their public form, for users' projections, subscriptions and exports."""
+"""The event feed, which lets developers read stored events for their own projections, handlers and exports."""

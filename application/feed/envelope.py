@@ -1,4 +1,8 @@
-"""Convert stored events to their public form: IDs as the shop wrote them, and no readable personal data or tokens."""
+"""Convert stored events to the format that external consumers receive.
+
+The conversion decodes IDs to their originally submitted form. The result has no readable personal data or payment
+tokens.
+"""
 
 from collections.abc import Callable
 from datetime import datetime

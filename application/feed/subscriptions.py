@@ -1,7 +1,7 @@
-"""Subscriptions: deliver events to a handler in order and at least once, with a durable checkpoint.
+"""Deliver stored events to a subscriber's handler function, in order and at least once.
 
-The consumer that holds the subscription's lease calls the handler and then advances the checkpoint in a fenced
-transaction. Side effects cannot be fenced, so the lease is an `outside` lease and is checked before each event.
+Each subscription saves its position in the event log after the handler succeeds, and resumes from that position after a
+restart. A lease (a lock that expires) allows only one process at a time to consume a subscription.
 """
 
 import inspect
@@ -57,7 +57,12 @@ def delete_subscription(feed: EventFeed, leases: LeaseManager, name: str) -> Non
 
 
 class Consumer:
-    """One consumer of an existing subscription."""
+    """One consumer of an existing subscription.
+
+    The transaction that saves the checkpoint verifies the lease, but the handler's side effects cannot do so. The
+    consumer therefore checks the lease before each event, and acquires it with `outside=True` so that no other process
+    can take it over before it expires.
+    """
 
     def __init__(
         self,

@@ -3,8 +3,8 @@
 Intake is idempotent by order ID: resubmitting the same content returns `AlreadyKnown`, and different content is
 rejected. A caller can therefore always retry after a lost response or `StoreUnavailable`.
 
-After the commit, intake sends wake-ups (broker messages that signal ready jobs) for the first step. A broker error is
-logged and starts a cooldown. It only delays the orders, because the relay process sends missed wake-ups.
+After the commit, this module notifies the workers through the message broker. If the broker fails, it logs the error
+and pauses notifications. This only delays the orders, because a separate process sends missed notifications later.
 """
 
 from collections.abc import Callable, Mapping, Sequence

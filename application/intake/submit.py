@@ -1,7 +1,8 @@
-"""Stream a file of orders into the intake, using bounded memory.
+"""Read orders from a file and submit them to the pipeline, using bounded memory.
 
 A background thread reads and parses while the main thread waits for the database. A rejected line is reported with its
-number, field and reason, and does not stop the rest. Submission is idempotent, so an interrupted run can be repeated.
+number, field and reason, and does not stop the rest. Submission is idempotent, so a user can submit the same file again
+after an interruption.
 """
 
 import threading

@@ -1,1 +1,1 @@
-"""Leases that give one process exclusive ownership of a task, and partition balancing built on them."""
+"""Leases (locks that expire), used to give a task to exactly one process and to divide work among processes."""

@@ -1,11 +1,11 @@
-"""Partition assignment rule that lets processes divide work evenly without communicating.
+"""Decide which partitions of a projection each process should own, so that the work is divided evenly.
 
-Each member knows the partition names, the number of members, its own rank and which partitions are unowned. Its rank
-determines its quota; it releases any surplus and takes unowned partitions up to the quota. When a member leaves, no
-other member releases anything. When one joins, only its quota moves.
+Each process computes its quota of partitions from the number of processes and its own position among them. It releases
+partitions above the quota and takes unowned partitions until it reaches the quota. The processes do not need to
+communicate, and few partitions change owner when a process starts or stops.
 
-A name is `MODEL` or `MODEL/NUMBER`. Partitions with the same number are kept together where possible, so that their
-events are read only once.
+A partition is named `PROJECTION` or `PROJECTION/NUMBER`. Partitions with the same number cover the same events, so they
+go to one process where possible, which then reads those events only once.
 """
 
 from collections import Counter

@@ -1,13 +1,7 @@
-"""Balance partitions evenly across the processes of one kind, such as projectors, using leases.
+"""Distribute partitions of work evenly across a group of processes, such as those that update projections.
 
-A process is a member while it holds one of the leases `ROLE-member:1`, `ROLE-member:2`, and so on. Each member polls
-the leases every 250 to 500 ms and applies the rule in `application/leases/assignment.py`, so partitions move within
-about a second of a process joining or being killed. Partitions are released only between iterations of the work loop.
-
-- If a live member fails to take its partitions, another takes them after five seconds and keeps them for a minute.
-- If the lease store is unavailable, each member keeps its partitions until their leases expire.
-- If a lease's renewal is overdue, its partition is idle until the lease is renewed, or is lost and reassigned.
-- If the set of partitions changes, removed ones are released and new ones are assigned.
+A process owns a partition while it holds that partition's lease (a lock that expires). Each process polls the leases
+every 250 to 500 ms, so the group rebalances within about a second after a process starts or is killed.
 """
 
 import time
@@ -30,7 +24,16 @@ MAX_MEMBERS = 1000
 
 
 class PartitionBalancer:
-    """One member's partitions. `names` returns all current partitions, each leased as `role:name`. Not thread-safe."""
+    """One member's partitions. `names` returns all current partitions, each leased as `role:name`. Not thread-safe.
+
+    A process is a member while it holds one of the leases `ROLE-member:1`, `ROLE-member:2`, and so on. It releases
+    partitions only between iterations of its work loop.
+
+    - If a live member fails to take its partitions, another takes them after five seconds and keeps them for a minute.
+    - If the lease store is unavailable, each member keeps its partitions until their leases expire.
+    - If a lease's renewal is overdue, its partition is idle until the lease is renewed, or is lost and reassigned.
+    - If the set of partitions changes, removed ones are released and new ones are assigned.
+    """
 
     def __init__(
         self,

@@ -1,22 +1,10 @@
-"""Acquire leases and renew them in the background.
+"""Acquire leases (locks that expire unless renewed) and renew them in a background thread.
 
 Use `with leases.hold("projector:order_summary") as lease:` to hold a lease for the duration of a block.
 
-- `lease.guard(connection)` fences a write from inside its transaction. It raises `LeaseLost` if the owner changed.
-- `lease.trusted()` becomes false before the lease can expire. Check it before each use of an unfenced resource.
-- `lease.epoch` is the fencing token, which is greater than that of every previous owner.
-
-`guard` is sufficient for database writes. To protect an external resource, pass `outside=True`: such a lease is never
-reassigned before it expires, even if the owner's liveness lock is gone, so `trusted` stays correct when connections
-fail. For other leases, `trusted` can be wrong until the process notices the lost lock: up to 250 ms if the connection
-closes visibly, or until the next renewal if the network hides the failure.
-
-One thread renews all leases of the process three times per lease duration, and checks the liveness lock's connection
-every 250 ms. A lease is trusted for 90% of its duration, measured from just before the last renewal request on a
-monotonic clock that includes system suspend. The wall clock is never used.
-
-A lease presumed lost may still be assigned to this process in the table, where renewals would keep it forever, unused.
-It is therefore released one lease duration later, when it is certain to be out of use.
+A process can lose a lease at any time, for example during a long pause. Call `lease.guard(connection)` in each database
+transaction that the lease protects; it raises `LeaseLost` if the lease has a new owner. Before any other side effect,
+check `lease.trusted()`, which returns False shortly before the lease can expire.
 """
 
 import threading
@@ -47,7 +35,15 @@ def boot_clock() -> float:
 
 
 class Lease:
-    """A lease that this process holds or used to hold."""
+    """A lease that this process holds or used to hold.
+
+    `epoch` is the fencing token, which is greater than that of every previous owner.
+
+    `guard` is sufficient for database writes. To protect an external resource, pass `outside=True`: such a lease is
+    never reassigned before it expires, even if the owner's liveness lock is gone, so `trusted` stays correct when
+    connections fail. For other leases, `trusted` can be wrong until the process notices the lost lock: up to 250 ms if
+    the connection closes visibly, or until the next renewal if the network hides the failure.
+    """
 
     def __init__(
         self,
@@ -101,7 +97,15 @@ class Lease:
 
 
 class LeaseManager:
-    """Manager for the leases of one process. Thread-safe; `close` releases them all."""
+    """Manager for the leases of one process. Thread-safe; `close` releases them all.
+
+    One thread renews all leases of the process three times per lease duration, and checks the liveness lock's
+    connection every 250 ms. A lease is trusted for 90% of its duration, measured from just before the last renewal
+    request on a monotonic clock that includes system suspend. The wall clock is never used.
+
+    A lease presumed lost may still be assigned to this process in the table, where renewals would keep it forever,
+    unused. It is therefore released one lease duration later, when it is certain to be out of use.
+    """
 
     def __init__(
         self,

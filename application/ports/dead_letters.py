@@ -1,9 +1,8 @@
 """The port for dead-letter storage, with its record and filter types.
 
-A dead letter is a failed job or a rejected message. An operator's action on a job is recorded as an event of the
-order (`StepRetried`, `StepDiscarded`, `StepRestored`). A message may belong to no order, so an action on it is a
-`domain.dead_letter_events` event on the stream `letter-{id}`. The dead letter itself is a row (state, last error, body) that
-is updated in the same transaction as the event.
+A dead letter is a failed job or a rejected message. It is stored as a row with its state, last error and body. When an
+operator acts on it, one transaction updates the row and records an event. For a job, the event belongs to the job's
+order. A message may have no order, so its events go to a separate stream.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -3,12 +3,13 @@
 A lease becomes free when its owner releases it, when it expires by the store's clock, or when its owner is known to be
 dead. Each acquisition gets a higher fencing token (`epoch`); tokens are never reused.
 
-Holding a lease is not enough for safety, because the owner can be paused between checking it and writing. Every
-protected write therefore calls `guard`, which verifies the token in the same transaction and prevents a takeover until
-that transaction ends.
+Holding a lease is not enough for safety, because the lease can expire just before the owner writes. Each protected
+database write therefore verifies the fencing token in its own transaction, which also keeps other processes from
+acquiring the lease until that transaction ends.
 
-An `outside` lease protects an external resource that cannot check tokens. It is never taken over before it expires,
-even if its owner appears dead. The owner must stop as soon as the lease is no longer `trusted`.
+Resources outside the database cannot verify fencing tokens. To protect one, acquire the lease with `outside=True`.
+Other processes must then wait for the lease to expire even if its owner appears dead, and the owner must stop before it
+expires.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
-"""Hash partitioning of orders and stock.
+"""Assign orders and stock to partitions by hash, so that several processes can share the work.
 
 The zero-based partition number comes from the first 24 bits of the SHA-256 of the order ID or, for stock, of the
-warehouse and SKU. A test checks that these functions agree with `partition_of` and `partition_key` in
+warehouse and SKU. A test checks that these functions agree with their SQL equivalents in the migration
 0009_partitions.sql. The hash must never change, because all processes and the database use it to divide work.
 """
 

@@ -1,8 +1,8 @@
 """Ports for the event store and the job queue, which are updated in one transaction.
 
-An `AppendRequest` is atomic. It holds events for one or more streams, the expected version of every stream that was
-read, the jobs it completes with their fencing tokens, and the resulting job queue changes. `append` sends many requests
-in one round trip. A rejected request does not affect the others, unless they depend on its events.
+An `AppendRequest` atomically stores new events, completes jobs and schedules further jobs. The store rejects it if an
+event stream has changed since the caller read it, or if another worker has taken over one of the jobs. `append` sends
+many requests in one round trip. A rejected request does not affect the others, unless they depend on its events.
 """
 
 from collections.abc import Mapping, Sequence

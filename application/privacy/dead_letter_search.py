@@ -1,4 +1,7 @@
-"""Find dead-lettered messages that mention a customer. They never became orders, so their text must be searched."""
+"""Find the messages in the dead-letter queue that mention a customer, for GDPR erasure and export.
+
+These messages never became orders and are not linked to a customer, so this module searches their text.
+"""
 
 import re
 from collections.abc import Iterator, Sequence

@@ -1,18 +1,7 @@
 """GDPR erasure by crypto-shredding: destroy a customer's keys, which makes their encrypted data unreadable.
 
-Nothing may be encrypted with a destroyed key, or an order could be accepted that cannot be shipped. The steps therefore
-run in this order, and an erasure interrupted at any step can be rerun:
-
-1. Reject the erasure if the customer has open orders or is owed money.
-2. Withdraw the keys, so that new data gets a new key.
-3. Wait for cached keys to expire (`KEY_TRUST_S`) and for appends in progress.
-4. Check again. If the check fails, reinstate the keys and reject the erasure.
-5. Record the erasure in the erasure log, outside the database.
-6. Erase the dead letters that mention the customer. Each has its own key.
-7. Destroy the keys.
-
-A process that stalls for longer than that wait between encrypting and appending stores an order with unreadable
-personal data. Its first step becomes a dead letter, and an operator must cancel the order.
+The erasure is refused if the customer has open orders or is owed money. If it is interrupted, an operator can safely
+run it again.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -77,6 +66,20 @@ class Eraser:
     """Erases customers on behalf of an operator.
 
     `discard` discards dead letters. `pause` waits until no process uses a withdrawn key.
+
+    Nothing may be encrypted with a destroyed key, or an order could be accepted that cannot be shipped. The steps
+    therefore run in this order, and an erasure interrupted at any step can be rerun:
+
+    1. Reject the erasure if the customer has open orders or is owed money.
+    2. Withdraw the keys, so that new data gets a new key.
+    3. Wait for cached keys to expire (`KEY_TRUST_S`) and for appends in progress.
+    4. Check again. If the check fails, reinstate the keys and reject the erasure.
+    5. Record the erasure in the erasure log, outside the database.
+    6. Erase the dead letters that mention the customer. Each has its own key.
+    7. Destroy the keys.
+
+    A process that stalls between encrypting and appending for longer than the wait in step 3 stores an order with
+    unreadable personal data. The order's first job becomes a dead letter, and an operator must cancel the order.
     """
 
     keys: Keys

@@ -1,7 +1,8 @@
-"""The log of erased customers. It is stored outside the database so that erasures survive a backup restore.
+"""The log of GDPR erasures. It is kept outside the database, so that erasures can be repeated after a backup restore.
 
-The log names no customer. Each line holds the operator, the reason, the customer's pseudonyms and keyed hashes of their
-identifiers. The hash key is random and wrapped by the master key, so back up the log with the master key.
+Each line records who erased a customer's data and why. It identifies the customer only by pseudonyms and keyed hashes.
+The hashing key is encrypted with the installation's master encryption key, so back up the log together with the master
+key.
 """
 
 import json

@@ -1,6 +1,7 @@
 """Find all encryption keys of a customer.
 
-A customer can have several: each guest order has its own key, and starting an erasure takes the current key out of use.
+A customer can have several keys. Each guest checkout has its own key, and data stored after a GDPR erasure has started
+gets a new key.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Find erased customers whose keys reappeared because an older database backup was restored."""
+"""Find customers whose encryption keys were destroyed by a GDPR erasure but came back with a restored backup."""
 
 from collections.abc import Iterator
 

@@ -1,7 +1,7 @@
-"""Project orders into needs-attention items.
+"""Derive from an order's events the problems that need an operator's attention, such as a payment dispute.
 
-Most orders have only routine events and are never evaluated. After its first other event, an order is watched: its
-items are derived again from its whole history whenever it changes.
+Most orders have only routine events, such as a successful payment, and the projection skips them. Once an order has an
+event that is not routine, the projection recomputes its problems from its full history whenever the order changes.
 """
 
 from bisect import bisect_left

@@ -1,6 +1,7 @@
 """The event envelope passed to projections: a recorded event with its stream name already parsed.
 
-It is lighter than `RecordedEvent`, because a replay creates millions of them and does not need the full metadata.
+It omits most event metadata, because rebuilding a projection creates millions of envelopes and does not need that
+metadata.
 """
 
 from datetime import datetime

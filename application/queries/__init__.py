@@ -1,5 +1,6 @@
-"""Use cases that read state, shared by all entry points.
+"""Read-only queries shared by the CLI, the dashboard and the other entry points.
 
-Arguments take encoded IDs (`domain.id_encoding.encode_id`). Summaries and rows have decoded IDs; the domain objects inside a
-result keep the encoded form. Personal data is decrypted only when the caller passes `personal_data=True`.
+Callers must pass IDs in their stored form, which `domain.id_encoding.encode_id` produces. Results contain IDs as
+originally submitted, except inside domain objects, which keep the stored form. Personal data is decrypted only when the
+caller passes `personal_data=True`.
 """

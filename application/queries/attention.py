@@ -1,4 +1,7 @@
-"""The needs-attention list: order items from the read model, dead letters, stalled orders and circuit breakers."""
+"""List the problems that need an operator's attention.
+
+The list covers problems with individual orders, failed jobs and messages, stalled orders and tripped circuit breakers.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

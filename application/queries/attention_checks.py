@@ -1,4 +1,4 @@
-"""Report the needs-attention list as health checks, one per kind. The `planning` check reports stalled orders."""
+"""Report problems that need an operator's attention, such as payment disputes, as health check results."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -34,7 +34,10 @@ CHECKS: Mapping[Kind, KindCheck] = {
 
 
 def examine(query: AttentionQuery) -> Iterator[Finding]:
-    """Name the newest items of each kind, with the next action for the first."""
+    """Name the newest items of each kind, with the next action for the first.
+
+    Stalled orders are left out, because `doctor.stalled_allocation` already reports them.
+    """
     counts = query.counts()
     for kind, check in CHECKS.items():
         items = query.page(kind, limit=MAX_LISTED).items if kind in counts else []

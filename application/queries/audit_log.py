@@ -1,4 +1,4 @@
-"""The audit log: what operators did to orders, stock, dead letters, breakers and settings."""
+"""The audit log: what operators did to orders, stock, dead letters, circuit breakers and settings."""
 
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""Query one dead letter, with its history and the ways to resolve it."""
+"""Query one dead letter (a failed job or rejected message), with its history and the ways to resolve it."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

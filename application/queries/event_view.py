@@ -1,6 +1,7 @@
 """Convert events for display: decode IDs and decrypt or redact personal data.
 
-Timestamps, free text and idempotency keys are unchanged, so that the keys match the provider's records.
+Timestamps and free text are shown unchanged. So are idempotency keys, so that operators can find them in the records of
+an external service such as the payment gateway.
 """
 
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""Select the events up to a past time or position, for `--as-of` queries and reports."""
+"""Select the events up to a given time or event log position, so that queries and reports can show past state."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Query one order with its status and events. Reads the event store, so the result never lags."""
+"""Query one order with its status and events. Reads the event store, so the result is always up to date."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

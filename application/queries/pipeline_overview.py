@@ -1,4 +1,4 @@
-"""The pipeline overview: orders per stage, throughput, jobs per step, breakers and read model lag."""
+"""Query pipeline statistics: order and job counts, throughput, circuit breaker states and read model lag."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

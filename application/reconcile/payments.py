@@ -1,8 +1,8 @@
 """Reconcile recorded payments with the payment gateway's ledger, entry by entry.
 
-For each ledger page, the affected payments are reloaded so that operations in progress are recognized. A second pass
-checks that every operation completed before the start appears in the ledger. Memory grows by one integer per ledger
-entry, regardless of the number of differences.
+The first pass reads the ledger page by page and reloads the payments on each page, so that it can recognize a capture
+or refund that is still in progress. The second pass checks that the ledger contains every payment operation that
+completed before reconciliation started. Memory use grows by one integer per ledger entry.
 """
 
 from collections import Counter

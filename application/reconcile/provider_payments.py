@@ -1,9 +1,4 @@
-"""Reconcile recorded payments with the provider's API, in constant memory.
-
-Each page of the provider's list is compared with the orders that it names. To find recorded payments that the list
-lacks without remembering the list, both sides add their references to a fixed number of checksums. Only the payments
-in buckets whose checksums differ are fetched one by one.
-"""
+"""Compare the payments in the event store with those that the payment provider's API lists, in constant memory."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -39,7 +34,12 @@ class PaymentListing(Protocol):
 
 @dataclass(slots=True)
 class ProviderReconciler:
-    """One reconciliation against the API. After `compare` finishes, `compared` is the number of listed payments."""
+    """One reconciliation against the API. After `compare` finishes, `compared` is the number of listed payments.
+
+    Each listed payment is compared with its order. To find recorded payments that the list lacks without keeping the
+    list in memory, payment references are hashed into a fixed number of buckets. Each bucket has one checksum for
+    listed payments and one for recorded payments. Only where they differ are payments fetched one by one.
+    """
 
     store: ReconciliationStore
     bindings: PaymentBindings

@@ -1,7 +1,7 @@
 """The payments report: one row per movement of money at the payment provider.
 
-A row is the change that one event made to `Payment.captured_on` or `refunded_on`. Reconciliation compares the same
-values with the provider, so the totals agree.
+Each row shows how one event changed a payment's captured or refunded amount. Payment reconciliation checks the same
+amounts against the payment provider's records, so the report and the reconciliation have the same totals.
 """
 
 from collections import defaultdict

@@ -1,7 +1,8 @@
 """Edit live (runtime-changeable) settings, validating each change and recording its author and reason.
 
-After a concurrent change, an edit is reapplied to the new version, unless the operator specified an expected version.
-A write whose response was lost is retried under the same request ID, so it is applied only once.
+If someone else changes the settings at the same time, the editor applies the edit on top of that change. It fails
+instead if the operator asked to edit a specific version. If the settings store does not confirm a write, the editor
+retries with the same request ID, so the edit is applied only once.
 """
 
 import json

@@ -1,8 +1,8 @@
 """Validate live (runtime-changeable) settings and merge them over a process's startup settings.
 
-`LiveSettings` has an optional copy, with the same bounds, of each `Settings` field that can change at runtime. It adds
-paused steps, rate limits and the intake switch. An unset value falls back to each process's startup value. Types are
-strict: `true` is not a number.
+A live setting overrides the startup setting of the same name and has the same valid range. Additional live settings let
+operators pause pipeline steps, set rate limits and stop accepting orders. Validation does not convert types: for
+example, it rejects `true` where a number is expected.
 """
 
 import json

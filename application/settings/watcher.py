@@ -1,9 +1,8 @@
 """Watch the store of live (runtime-changeable) settings and notify listeners of changes.
 
-A process starts from its disk cache or the store, whichever is newer, and then watches the store in a thread. A valid
-new version is cached and applied. If a version is invalid for this release or the store is unavailable, the last valid
-settings stay in effect; an outage is logged once. If the store reverts to an older version, as after a restore from
-backup, the watcher keeps the newer settings.
+At startup, a process uses the newer of the stored settings and its own copy on disk. A background thread then applies
+each new version and saves it to disk. The process keeps its current settings if a new version is invalid or the store
+is unavailable. It also keeps them if the store goes back to an older version, for example after a backup restore.
 """
 
 import threading

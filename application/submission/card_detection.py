@@ -1,9 +1,8 @@
 """Detect payment card numbers and security codes in free-text fields.
 
-One in ten long numbers passes the Luhn check by chance. A match must therefore also have an issuer's prefix and length,
-and be formatted like a card: ungrouped, or in the usual groups with a consistent separator. Adjacent phone numbers,
-dates or fields never combine into a match. Only ISO/IEC 7812 ranges and lengths in actual use are included, because the
-others collide with marketplace, product and personal IDs. Digits of any script are recognized.
+One in ten long numbers passes the Luhn check by chance, so a match must also have a prefix and length that card issuers
+actually use. Its digits must be ungrouped, or grouped as on a card with a consistent separator. These rules avoid false
+matches on phone numbers, dates and product IDs. Non-ASCII digits are also recognized.
 """
 
 import re

@@ -1,6 +1,6 @@
 """Validate the free-text notes that operators attach to their actions.
 
-They are stored as long as the notes on a submitted order, so they must pass the same checks.
+These notes have the same retention period as the notes on a submitted order, so they must pass the same checks.
 """
 
 from pydantic import TypeAdapter, ValidationError

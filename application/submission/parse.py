@@ -1,7 +1,8 @@
 """Parse raw bytes into a validated order submission.
 
-The bytes are parsed directly into the strict models. If that fails, they are normalized and parsed again. Checks on the
-whole document follow: duplicate keys, totals and card data. The size limit also bounds the parsing time.
+The parser validates the JSON against the Pydantic order schema. If that fails, it fixes harmless irregularities, such
+as a byte order mark, and tries again. It then rejects duplicate keys, incorrect totals and payment card numbers. A
+limit on the document size bounds the parsing time.
 """
 
 import re

@@ -2,7 +2,8 @@
 
 The models are strict because accepted data is stored permanently. Strings and integers are bounded, characters that a
 terminal, database or spreadsheet could interpret are forbidden, and unknown fields are rejected. Amounts are integer
-minor units of the order's currency. A `Label` is stored unencrypted, so it cannot contain an email address.
+minor units of the order's currency. Short text fields of type `Label` are stored unencrypted, so they must not contain
+an email address.
 
 The models validate individual fields. Use `parse_order`, which also checks the document as a whole.
 """

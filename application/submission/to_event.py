@@ -1,9 +1,7 @@
 """Convert a submission to an `OrderPlaced` event with its personal data encrypted.
 
-The content hash determines whether two submissions with the same ID are the same order, so it must stay stable. It
-covers a canonical form with sorted keys and no default values; adding a schema field therefore leaves old hashes
-unchanged. Metadata that may vary between submissions is excluded. The event stores a digest of the hash under the
-customer's key, which reveals nothing without that key.
+This module also hashes the order's content, so that the pipeline can tell a resubmitted order from a different order
+with the same ID.
 """
 
 from datetime import UTC, datetime, tzinfo
@@ -28,7 +26,12 @@ _UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax"}
 
 
 def content_hash(order: OrderSubmission) -> str:
-    """Return the SHA-256 hash of the order's canonical form."""
+    """Return the SHA-256 hash of the order's canonical form.
+
+    The hash must stay stable across releases. The canonical form has sorted keys and omits default values, so a new
+    schema field leaves old hashes unchanged. It also omits metadata that may vary between submissions. The event stores
+    only a keyed digest of the hash, which reveals nothing without the customer's key.
+    """
     content = order.model_dump(exclude=_UNHASHED_FIELDS, exclude_defaults=True)
     for line in content["lines"]:
         line.pop("line_id", None)  # a shop that starts to send it may resubmit older orders

@@ -1,7 +1,7 @@
-"""Validate an order's total and prorate its order-level tax and discount.
+"""Validate an order's total, and prorate its order-level tax and discount.
 
-In the stored event, the prorated lines, shipping and fees add up to the total, so partial captures and cancellations
-are exact to the cent.
+In the stored event, the prorated lines, shipping and fees add up to the total, so partial payment captures and
+cancellations are exact to the cent.
 """
 
 from collections.abc import Iterator, Sequence

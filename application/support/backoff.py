@@ -5,12 +5,13 @@
         try:
             return query()
         except StoreUnavailable:
-            if backoff.is_over():
+            if backoff.is_expired():
                 raise
-        stop.wait(backoff.next_pause())     # or time.sleep, if there is no stop event
+        stop.wait(backoff.next_delay())     # or time.sleep, if there is no stop event
 
-Jitter keeps processes that failed together from retrying together. Use this in a thread that is blocked on its
-database or broker. Retries of jobs are scheduled in the database instead; see `application/engine/retry.py`.
+Jitter keeps processes that failed together from retrying together. Use `Backoff` in a thread that must wait for the
+database or broker to become available. Retries of jobs are scheduled in the database instead; see
+`application/engine/retry.py`.
 """
 
 from collections.abc import Callable

@@ -1,9 +1,9 @@
 """Fault injection: named fail points at which a test can crash, delay or disrupt the process.
 
-    reach("after_call_before_commit", order_id)         # costs one None check unless a plan is active
+    reach("after_call_before_commit", order_id)         # costs one None check unless rules are configured
 
-ORDERWRIGHT_FAILPOINTS holds the plan, a comma-separated list of rules. It is ignored unless the process runs in test
-mode (`--test-mode` or ORDERWRIGHT_TEST_MODE=1).
+ORDERWRIGHT_FAILPOINTS holds a comma-separated list of rules. It is ignored unless the process runs in test mode
+(`--test-mode` or ORDERWRIGHT_TEST_MODE=1).
 
     POINT:ACTION[@WHEN][;OPTION...]           after_call_before_commit:kill@5%;seed=7,before_renew:raise@2
 
@@ -18,8 +18,9 @@ mode (`--test-mode` or ORDERWRIGHT_TEST_MODE=1).
     reorder(N)      hold back half of the messages, at most N, and shuffle them with later ones
 
 `dup`, `reorder` and `lose` apply only to points that handle messages. Messages still held back at exit are lost, which
-is acceptable for wake-ups. If ORDERWRIGHT_FAILPOINTS_LOG names a file, each point reached and each rule fired is logged
-there before the action runs, so a test can count injected faults even after a crash.
+is acceptable because they only notify workers of jobs that are already stored. If ORDERWRIGHT_FAILPOINTS_LOG names a
+file, each point reached and each rule fired is logged to that file before the action runs, so a test can count injected
+faults even after a crash.
 """
 
 import os

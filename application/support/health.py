@@ -3,12 +3,14 @@
 Container probes run every few seconds, so a probe only reads one file: it opens no connections and imports only the
 standard library. The process's main loop writes the file about once per second; a separate thread would hide a hung
 loop. The file holds two timestamps from the system-wide monotonic clock: the last loop iteration and the last
-successful contact with its dependencies. It also holds their maximum ages, because the probe does not load settings.
+successful contact with its dependencies. It also holds the maximum allowed age of each timestamp, because the probe
+does not load settings.
 
     live    The loop is running. A database or broker outage does not fail this probe, since a restart would not help.
-    ready   The role is not draining and can reach the database (intake and the dead-letter consumer: also the broker).
+    ready   The process is not shutting down and can reach the database. Processes that consume submitted orders or
+            dead-lettered messages must also reach the broker.
 
-Each process needs its own directory. The file is removed on clean shutdown.
+Each process needs its own directory for the heartbeat file. The file is removed on clean shutdown.
 """
 
 import os

@@ -1,9 +1,8 @@
 """Split a byte stream into JSON documents. Accepts JSON Lines, concatenated multi-line objects and arrays.
 
-A line that holds a complete object is returned as is. Other lines are joined until their brackets balance, so neither
-a whole array nor an oversized document is held in memory. An unterminated document ends where the next one clearly
-starts: at a line with a complete document, or at a lone `{` with the same indentation as its own. Input with an
-endless line, such as a device or a binary file, is rejected.
+The splitter joins lines until their brackets balance and returns array elements one at a time, which keeps memory use
+bounded. If a document lacks its closing bracket, the splitter resumes where the next document clearly starts. It
+rejects input whose line never ends, such as a binary file.
 """
 
 import re

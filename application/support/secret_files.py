@@ -1,8 +1,8 @@
 """Read secrets from files, as mounted by container runtimes and secret managers, with support for rotation.
 
-A `FileText` is a string with the file's content at the time the settings were loaded. Clients re-read it before each
-connection, so a rotated password takes effect without a restart. If the file is missing, empty or being replaced, the
-last valid value is used.
+A `FileText` is a string with the file's content at the time the settings were loaded. Network clients re-read the file
+before each connection, so a rotated password takes effect without a restart. If the file is missing, empty or being
+replaced, the last valid value is used.
 """
 
 from pathlib import Path

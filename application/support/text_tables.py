@@ -1,4 +1,4 @@
-"""The reader for all CSV input. It accepts what spreadsheets export, and rejects ambiguity with the line and cause."""
+"""Read CSV files as spreadsheets export them. Ambiguous input raises an error with the line number and the cause."""
 
 import csv
 import re
