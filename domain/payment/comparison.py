@@ -31,7 +31,7 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
     """
     if payment.open is None or payment.open.operation == "refund":
         yield from _captures_and_voids(order_id, payment, state, now)
-    for refund in state.refunds:
+    for refund in sorted(state.refunds, key=lambda refund: not refund.ours):  # a failure precedes its replacement
         yield from _refund(payment, state.reference, refund, now)
     for dispute in state.disputes:
         command = RecordDispute(

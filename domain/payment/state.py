@@ -156,13 +156,15 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     """A refund that was made at the provider, on the authorization `payment`.
 
     `of_rejected` means that it returned a payment which the order had rejected for its amount. The customer owes that
-    money again, whereas any other refund lowers the price.
+    money again, whereas any other refund lowers the price. `unsent` has the numbers of the approved refunds that were
+    unsent when it was recorded, which it may replace.
     """
 
     payment: str
     amount: Money
     failed: bool = False
     of_rejected: bool = False
+    unsent: tuple[int, ...] = ()
 
 
 class Payment(Struct, frozen=True, kw_only=True):
@@ -257,6 +259,24 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return the part of the external refunds that returned a rejected payment."""
         amounts = [refund.amount for refund in self.external_refunds.values() if refund.of_rejected]
         return sum(amount.amount for amount in amounts if amount.currency == currency)
+
+    def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
+        """Return how much of each rejected or bounced refund, by number, was then refunded at the provider.
+
+        With `failed`, count instead the external refunds that failed too, for the refunds that are still owed.
+        """
+        states = {"refused", "bounced"} if failed else {"refused", "bounced", "elsewhere"}
+        owed, replaced = Counter[int](), Counter[int]()
+        for number, _, share in self.shares():
+            if share.state in states and share.amount.currency == currency:
+                owed[number] += share.amount.amount
+        for refund in self.external_refunds.values():
+            left = refund.amount.amount if (refund.failed, refund.amount.currency) == (failed, currency) else 0
+            for number in refund.unsent:
+                part = min(left, owed[number] - replaced[number])
+                replaced[number] += part
+                left -= part
+        return replaced
 
     def _external_refunds_by_payment(self) -> Counter[str]:
         totals = Counter[str]()
@@ -444,8 +464,10 @@ def _apply_external_refund(payment: Payment, event: RefundedExternally | Externa
     # Once an authorization for the difference has started or a refund is approved, its amount relies on the credit.
     in_use = payment.authorized is not None or payment.open is not None or bool(payment.refunds)
     rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and not in_use
+    known = payment.external_refunds.get(event.reference)
+    unsent = known.unsent if known else tuple(number for number, _, share in payment.shares() if share.is_unsent())
     refund = ExternalRefund(
-        payment=event.payment, amount=event.amount, failed=failed, of_rejected=rejected and not failed
+        payment=event.payment, amount=event.amount, failed=failed, of_rejected=rejected and not failed, unsent=unsent
     )
     return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
 

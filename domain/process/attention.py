@@ -138,6 +138,7 @@ def _failed_external_refunds(view: OrderView, overpaid: int) -> int:
     currency = require_placed(view).total.currency
     failed = [refund.amount for refund in view.payment.external_refunds.values() if refund.failed]
     total = sum(amount.amount for amount in failed if amount.currency == currency)
+    total -= view.payment.replaced_refunds(currency, failed=True).total()
     return total and min(total, view.payment.most_refundable(currency) + view.payment.prepaid_remainder() - overpaid)
 
 
@@ -153,12 +154,20 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
         if codes:
             first, *others = [share.amount for share in owed.values()]
             amount = sum(others, first)
+            cause = f"refund {number} failed ({codes[0]})"
+            action = "Retry its dead letter, or pay the customer another way and record it as settled."
+            if replaced := min(amount.amount, view.payment.replaced_refunds(amount.currency)[number]):
+                paid = Money(amount=replaced, currency=amount.currency)
+                amount = Money(amount=amount.amount - replaced, currency=amount.currency)
+                cause += f", but {format_money(paid)} of it was refunded at the provider"
+                action = "Pay only the rest, then record" if amount.amount else "Do not pay it again: record"
+                action += " it as settled. If the two refunds are unrelated, withdraw this one and refund again."
             yield Item(
                 kind=Kind.MONEY_OWED,
                 key=f"refund-{number}",
                 tag=f"{format_money(amount)} owed",
-                problem=f"{format_money(amount)} is owed to the customer: refund {number} failed ({codes[0]})",
-                action="Retry its dead letter, or pay the customer another way and record it as settled.",
+                problem=f"{format_money(amount)} is owed to the customer: {cause}",
+                action=action,
                 command=_command(view, "attention settle", f"refund-{number} --reason ..."),
                 amount=amount,
                 debt=number,

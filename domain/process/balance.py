@@ -37,7 +37,8 @@ def balance(view: OrderView) -> Balance:
     shares = [share for _, _, share in payment.shares() if share.amount.currency == currency]
     approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
     external, lost = payment.refunded_externally(currency), payment.taken_back(currency)
-    kept = received - approved - external - lost
+    unapproved = external - payment.replaced_refunds(currency).total()
+    kept = received - approved - unapproved - lost
     return Balance(
         received=received,
         refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
@@ -48,7 +49,7 @@ def balance(view: OrderView) -> Balance:
         lost=lost,
         shipped=shipped.amount,
         overpaid=max(0, kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))),
-        shortfall=max(0, min(external - payment.returned_credit(currency) + lost, shipped.amount - kept)),
+        shortfall=max(0, min(unapproved - payment.returned_credit(currency) + lost, shipped.amount - kept)),
     )
 
 

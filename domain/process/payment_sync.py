@@ -44,10 +44,9 @@ def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool
     """Return whether a provider event needs no sync, because it reports the checkout or one of our own operations."""
     payment = view.payment
     if reference not in payment.accepted:
-        # The first authorization reads the payment anyway, but only that of the current token.
-        return (
-            not (payment.authorizations or view.order.holds or view.order.former_tokens) and view.has_unshipped_goods()
-        )
+        # The first authorization or hold reads the payment anyway, but only that of the current token.
+        already_read = payment.authorizations or payment.synced_at
+        return not (already_read or view.order.holds or view.order.former_tokens) and view.has_unshipped_goods()
     expected_open = reference == payment.reference and payment.holds_money()
     ended_early = closed and expected_open and not (payment.taken or payment.closed_by_capture)
     return captured <= payment.captured_on(reference) and not ended_early

@@ -70,9 +70,19 @@ def desired_runs(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
     if payment.needs_sync():
         sync = _run(view, Step.SYNC, 0, sync_ordinal(view))
         return frozenset([sync, *(run for run in runs if not _waits_for_sync(view, run.key))])
+    if _held_before_first_read(view, policy):
+        return runs | {_run(view, Step.SYNC, 0, sync_ordinal(view))}
     if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
         return runs | {_run(view, Step.SYNC, 0, sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
     return runs
+
+
+def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
+    """Return whether a hold delays the first authorization, which would have read the checkout payment."""
+    order, payment = view.order, view.payment
+    if not (policy.sync_payments and order.holds) or order.is_ending() or payment.authorizations or payment.synced_at:
+        return False
+    return order.payment_tokens()[-1].startswith(policy.paid_before)
 
 
 def sync_ordinal(view: OrderView) -> int:

@@ -102,7 +102,9 @@ class Oracle:
         # A failed Dashboard refund was promised to the customer too.
         failed = sum(r["amount"] for r in self.account.all("refund") if r["status"] == "failed" and not r["metadata"])
         assert kept - owed + missing >= minimum - failed, f"overstated: too much is listed as owed, {state}"
-        paid = sum(refund["amount"] for refund in self._refunds() if refund["metadata"])
+        # Dashboard refunds can replace a failed refund, but only one that is still listed for an operator to confirm.
+        listed = any(item.key.startswith("refund-") for item in items)
+        paid = sum(refund["amount"] for refund in self._refunds() if refund["metadata"] or listed)
         assert paid + owed >= self.approved_refunds, f"unlisted: an approved refund was not paid, {state}"
 
 

@@ -71,9 +71,26 @@ def test_the_properties_hold_in_histories_that_once_failed(name):
     run(REGRESSIONS[name])
 
 
-@pytest.mark.xfail(strict=True, reason="the payment is first read when the order is released or cancelled")
 def test_the_ledger_has_the_prepayment_of_an_order_held_before_its_authorization():
     run("automatic: lag submit; lag poll; hold")
+    run("automatic unpaid: lag submit; hold; lag release; lag pay good; lag poll; hold")
+
+
+@pytest.mark.parametrize(
+    ("actions", "expected"),
+    [
+        ("refund 500; settle_refund failed; poll; stripe_refund 500", {"refund-1": 0}),
+        ("refund 500; settle_refund failed; stripe_refund 200", {"refund-1": 300}),
+        ("refund 500; settle_refund failed; stripe_refund 700", {"refund-1": 0, "shortfall-200": 200}),
+        ("stripe_refund; refund 500", {"refund-1": 0, "shortfall-4499": 4499}),
+        ("stripe_refund 200; poll; refund 500; settle_refund failed", {"refund-1": 500, "shortfall-200": 200}),
+        ("refund 500; settle_refund failed; stripe_refund 500; poll; settle_refund failed", {"refund-1": 500}),
+    ],
+)
+def test_a_later_refund_at_stripe_counts_toward_a_failed_refund(actions, expected):
+    items = attention.order_items(run(f"manual: submit; ship; {actions}").view)
+    assert {item.key: item.amount.amount for item in items} == expected
+    assert ("Retry" in items[0].action) == (expected["refund-1"] == 500)
 
 
 @pytest.mark.parametrize("checkout", ["automatic", "manual", "manual multicapture", "manual saved session", "stored"])
