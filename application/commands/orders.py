@@ -1,12 +1,12 @@
 """Commands that cancel an order, put it on hold, release the hold or change the shipping address."""
 
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 import msgspec
-from msgspec.structs import replace
 
+from orderwright.application.commands import money_effects
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
 from orderwright.application.commands.result import Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of
@@ -18,9 +18,8 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView, outside_payments
-from orderwright.domain.process.capture_amounts import value_cancelled
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
-from orderwright.domain.values import Address
+from orderwright.domain.values import Address, Money
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,10 +73,13 @@ class CancelOrder(OrderCommand):
 
     def effect(self, change: Transition) -> Effect:
         view, units = change.before, self._requested(change.before)
-        released, pending = value_cancelled(view, units), by_line(view.order.cancelling_units)
+        pending = by_line(view.order.cancelling_units)
         owed = outside_payments.unused(view, pending + units) - outside_payments.unused(view, pending)
-        return Effect(
-            units=with_skus(view, units), released=released, owed=replace(released, amount=owed) if owed else None
+        is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
+        return replace(
+            money_effects.of_cancellation(view, units, is_final=is_final),
+            units=with_skus(view, units),
+            owed=Money(amount=owed, currency=require_placed(view).total.currency) if owed else None,
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
@@ -151,6 +153,9 @@ class ReleaseOrder(OrderCommand):
         note = context.encrypt(view, self.note)
         return on_order(view, orders.ReleaseHold(reason=self.reason, note=note, by=context.actor, at=context.now))
 
+    def effect(self, change: Transition) -> Effect:
+        return money_effects.of_release(change)
+
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         released = {event.reason for event in earlier.find(orders.HoldReleased)}
         return self.reason in released if self.reason else not earlier.after.order.holds
@@ -184,7 +189,7 @@ class ChangeAddress(OrderCommand):
             )
         if person.ship_to == self.address:
             return ()
-        moved = replace(person, ship_to=self.address)
+        moved = msgspec.structs.replace(person, ship_to=self.address)
         change = orders.ChangeShippingAddress(
             person=wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store),
             country=self.address.country,

@@ -2,9 +2,10 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from orderwright.application.commands import money_effects
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
@@ -12,7 +13,6 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, fulfillment_stream, shipment_reports
-from orderwright.domain.process.capture_amounts import value_handed_over
 from orderwright.domain.process.steps import picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, parcel_stock
 
@@ -94,11 +94,10 @@ class ShipParcel(_WarehouseReport):
 
     def effect(self, change: Transition) -> Effect:
         number, unbilled = self._number(change.before), bool(change.find(fulfillments.SentAnyway))
-        return Effect(
+        return replace(
+            Effect(unbilled=True) if unbilled else money_effects.of_shipment(change),
             parcel=number,
             units=with_skus(change.before, by_line(change.after.fulfillments[number].units)),
-            captured=None if unbilled else value_handed_over(change.after) - value_handed_over(change.before),
-            unbilled=unbilled,
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:

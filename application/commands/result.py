@@ -50,9 +50,22 @@ class Effect:
     units: tuple[Units, ...] = ()
     """The units cancelled, refunded, shipped or reported missing."""
     refunded: Money | None = None
+    refund_condition: str = ""
+    """What the refund waits for, in words. Empty if it is sent at once."""
     released: Money | None = None
-    """The amount that the customer no longer pays because of a cancellation."""
+    """The authorized amount that is voided because of a cancellation."""
+    reduced: Money | None = None
+    """The cancelled value for which no authorization or payment is recorded."""
     captured: Money | None = None
+    deferred: Money | None = None
+    """An amount that is captured later, because the payment allows only one capture."""
+    charged: Money | None = None
+    """The amount that the workers try to collect once the order has no hold."""
+    prepaid: Money | None = None
+    """The value of the goods to ship that was captured at checkout or at the provider."""
+    unpaid: Money | None = None
+    """The value of the goods to ship whose payment an external refund or a lost dispute took back."""
+    disputed: Money | None = None
     settled: Money | None = None
     """An unpaid or owed amount recorded as paid elsewhere or written off."""
     withdrawn: Money | None = None
@@ -70,17 +83,23 @@ class Effect:
     def __str__(self) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
         amounts = {
-            "refund": self.refunded,
-            "release": self.released,
-            "capture": self.captured,
-            "settle": self.settled,
-            "withdraw": self.withdrawn,
-            "owe": self.owed,
+            f"refund {{}} {self.refund_condition}".strip(): self.refunded,
+            "release {}": self.released,
+            "reduce the total by {}": self.reduced,
+            "capture {}": self.captured,
+            "capture {} later (with the last parcel, or before the authorization expires)": self.deferred,
+            "try to charge {}": self.charged,
+            "use {} already paid": self.prepaid,
+            "ship goods worth {} unpaid (refunded or charged back)": self.unpaid,
+            "risk {} in an open dispute": self.disputed,
+            "settle {}": self.settled,
+            "withdraw {}": self.withdrawn,
+            "owe {}": self.owed,
         }
         parts = [f"{units.quantity} x {units.sku}" for units in self.units[:SUMMARY_LINES]]
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
-        parts += [f"{verb} {format_money(amount)}" for verb, amount in amounts.items() if amount]
+        parts += [text.format(format_money(amount)) for text, amount in amounts.items() if amount]
         for change in self.stock[:SUMMARY_LINES]:
             verb = "add" if change.quantity > 0 else "write off"
             parts.append(f"{verb} {abs(change.quantity)} x {change.sku} at {change.warehouse}")

@@ -15,7 +15,7 @@ from orderwright.application.projections.order_summary import OrderSummary, fold
 from orderwright.application.projections.order_timeline import summarize
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.history import AsOf, check_position, includes
-from orderwright.application.queries.order_status import BlockingReason, describe_status
+from orderwright.application.queries.order_status import BlockingReason, describe_holds, describe_status
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
@@ -117,12 +117,14 @@ class OrderDetailQuery:
             runs=runs,
             unpaid=owed,
             stall=stall,
-            status=self._status(summary, runs, stall, is_unpaid=bool(owed)) if as_of is None else _past(events[-1]),
+            status=self._status(summary, view, runs, stall, is_unpaid=bool(owed))
+            if as_of is None
+            else _past(events[-1]),
             is_historical=as_of is not None,
         )
 
     def _status(
-        self, summary: OrderSummary, runs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
+        self, summary: OrderSummary, view: OrderView, runs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
     ) -> BlockingReason:
         services = {run.parked_on or DEPENDENCY.get(run.key.step, "") for run in runs if run.state == "ready"} - {""}
         breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
@@ -130,7 +132,14 @@ class OrderDetailQuery:
         worker = self.diagnosis.holder(holder) if holder else ""
         stalled = stall.why if stall else ""
         return describe_status(
-            summary, runs, breakers, now=self.store.now(), holder=worker, stalled=stalled, unpaid=is_unpaid
+            summary,
+            runs,
+            breakers,
+            now=self.store.now(),
+            holder=worker,
+            stalled=stalled,
+            unpaid=is_unpaid,
+            hold=describe_holds(view),
         )
 
 

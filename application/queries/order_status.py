@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
 from orderwright.application.queries.labels import SERVICES, STEPS, format_duration, spaced
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import RunRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
@@ -52,13 +54,15 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     holder: str = "",
     stalled: str = "",
     unpaid: bool = False,
+    hold: BlockingReason | None = None,
 ) -> BlockingReason:
     """Return the first status that applies, starting with those that need an operator.
 
-    `unpaid` means that a parcel has shipped and its payment will not be collected automatically.
+    `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
+    result of `describe_holds`.
     """
     return (
-        _stuck(order, runs, stalled, unpaid=unpaid)
+        _stuck(order, runs, stalled, hold, unpaid=unpaid)
         or _running(runs, holder)
         or _blocked_by_breaker(runs, breakers, now)
         or _due(runs, now)
@@ -66,14 +70,31 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     )
 
 
-def _stuck(order: OrderState, runs: Sequence[RunRow], stalled: str, *, unpaid: bool) -> BlockingReason | None:
+def describe_holds(view: OrderView) -> BlockingReason | None:
+    """Return the status of an order whose holds have a known cause or a deadline."""
+    holds = view.order.holds
+    causes = {reason: cause for reason in holds if (cause := hold_cause(view, reason))}
+    deadline = min((hold.until for hold in holds.values() if hold.until and view.has_unshipped_goods()), default=None)
+    if not (causes or deadline):
+        return None
+    message = f"On hold ({', '.join(map(spaced, holds)).lower()})"
+    message += f": {'; '.join(causes.values())}." if causes else "."
+    message += "".join(f" {hold_advice(view, reason)[0]}" for reason in causes)
+    if deadline:
+        message += " If the hold remains, unshipped units will be cancelled at"
+    return BlockingReason("stuck", message, at=deadline)
+
+
+def _stuck(
+    order: OrderState, runs: Sequence[RunRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
+) -> BlockingReason | None:
     if dead := next((run for run in runs if run.state == "dead"), None):
         message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
         return BlockingReason("stuck", message, dead.last_error or "")
     if unpaid:
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:
-        return BlockingReason(
+        return hold or BlockingReason(
             "stuck", f"On hold ({', '.join(map(spaced, order.holds)).lower()}) until an operator releases it."
         )
     return (

@@ -9,13 +9,14 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import HoldReason
 from orderwright.domain.process import outside_payments
 from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import parcel_value, units_by_line
 from orderwright.domain.process.events import Debt
+from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
 from orderwright.domain.process.steps.context import require_placed
@@ -60,10 +61,6 @@ _LABELS = {
     Kind.BREAKER: "Circuit breaker",
 }
 _DISMISSIBLE = {Kind.SHIPPED_AFTER_CANCEL, Kind.SHORTFALL, Kind.DISPUTE, Kind.UNDELIVERED, Kind.HOLD, Kind.FAILED_EMAIL}
-_HOLD_ACTIONS = {
-    HoldReason.AWAITING_PAYMENT: "Get a working payment method from the customer, or cancel the order.",
-    HoldReason.INCORRECT_ADDRESS: "Correct the address, or cancel the order.",
-}
 
 
 class Item(Struct, frozen=True, kw_only=True):
@@ -273,13 +270,19 @@ def _refunded_without_lines(view: OrderView) -> int:
 
 def _holds(view: OrderView) -> Iterator[Item]:
     for reason, hold in () if view.order.closed else view.order.holds.items():
+        problem = f"On hold ({reason.replace('_', ' ').lower()})"
+        if cause := hold_cause(view, reason):
+            problem += f": {cause}"
+        if hold.until and view.has_unshipped_goods():
+            problem += f"; unshipped units will be cancelled at {format_time(hold.until)}"
+        action, command, options = hold_advice(view, reason)
         yield Item(
             kind=Kind.HOLD,
             key=f"hold-{hold.ordinal}",
             tag=f"hold {reason}",
-            problem=f"On hold ({reason.replace('_', ' ').lower()})",
-            action=_HOLD_ACTIONS.get(reason, "Review the order, then release or cancel it."),
-            command=_command(view, "orders release", f"--reason {reason}"),
+            problem=problem,
+            action=action,
+            command=_command(view, command, options),
         )
 
 

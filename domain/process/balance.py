@@ -58,7 +58,7 @@ def _prepaid_total(payment: Payment) -> int:
     return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
 
 
-def _repaid(view: OrderView) -> int:
+def repaid(view: OrderView) -> int:
     """Return the provider's money that an operator returned another way, and which must not be refunded again."""
     return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
 
@@ -67,7 +67,7 @@ def refund_limit(view: OrderView) -> int:
     """Return what an operator can refund. Like a prepayment, credit for unshipped goods is refunded by cancelling."""
     total = value_not_cancelled(view)
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
-    return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - _repaid(view))
+    return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
 
 
 def refunds_due(view: OrderView) -> Iterator[Money]:
@@ -84,7 +84,7 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
             # An operator may have recorded an external capture as "paid elsewhere".
             credit = unused_credit(view) - sum(amount.amount for amount in payment.settled.values())
             due = (
-                (unshipped.amount if unshipped else 0) + (max(0, credit) if view.order.cancelled else 0) - _repaid(view)
+                (unshipped.amount if unshipped else 0) + (max(0, credit) if view.order.cancelled else 0) - repaid(view)
             )
             due += payment.returned_credit(currency)  # already deducted from the credit
         else:

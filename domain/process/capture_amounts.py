@@ -96,11 +96,20 @@ def value_handed_over(view: OrderView) -> Money:
 
 def value_cancelled(view: OrderView, units: Counter[int]) -> Money:
     """Return how much less the gateway collects if these units are cancelled on top of earlier cancellations."""
+    return _incremental_value(view, _remaining_units(view) - units, units)
+
+
+def value_remaining(view: OrderView) -> Money:
+    """Return `value_not_cancelled` as it will be after the pending line cancellations."""
+    return _incremental_value(view, Counter(), _remaining_units(view))
+
+
+def _remaining_units(view: OrderView) -> Counter[int]:
     lines = view.order.placed.lines if view.order.placed else ()
     kept = Counter({line.number: line.quantity for line in lines})
     for cancelled in (*view.order.cancelled, *view.order.cancelling_units):
         kept[cancelled.line] -= cancelled.quantity
-    return _incremental_value(view, kept - units, units)
+    return kept
 
 
 def _incremental_value(view: OrderView, captured: Counter[int], units: Counter[int]) -> Money:

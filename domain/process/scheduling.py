@@ -114,7 +114,7 @@ def _payment_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
         yield _run(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
     for number in to_capture(view):
-        if _defers_capture(view):
+        if defers_capture(view):
             due = payment.last_call(policy.authorization_margin)
             yield _run(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
         else:
@@ -161,7 +161,7 @@ def to_capture(view: OrderView) -> Iterator[int]:
         yield number
 
 
-def _defers_capture(view: OrderView) -> bool:
+def defers_capture(view: OrderView) -> bool:
     """Return whether to wait for more parcels, because the payment allows only one capture and is still valid."""
     payment = view.payment
     if not (payment.one_capture and payment.one_use and payment.holds_money()) or payment.drawn_on or payment.taken:

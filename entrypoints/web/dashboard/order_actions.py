@@ -1,5 +1,6 @@
 """Dashboard forms that change an order and record which signed-in user made the change."""
 
+from contextlib import suppress
 from datetime import timedelta
 from enum import StrEnum
 
@@ -9,6 +10,7 @@ from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 from orderwright.application.commands.payments import Collection, CollectPayment, RefundOrder
+from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.submission import parse_amount, parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason, HoldReason
@@ -49,13 +51,17 @@ def hold(context: RequestContext, order_id: str) -> Redirect:
     return _submit(context, command, "The order is on hold.")
 
 
-def release(context: RequestContext, order_id: str) -> Redirect:
-    """Release one hold, or all holds."""
+def release(context: RequestContext, order_id: str) -> ViewResult:
+    """Release one hold, or all holds. A release that has an effect on money needs confirmation."""
     if "confirmed" in context.request.form and "reason" not in context.request.form:
         raise CommandRefused("choose the hold to release", field="reason")
     reason = choice(context.request, "reason", HoldReason) if context.request.form.get("reason") else None
     command = ReleaseOrder(order_id, reason=reason, note=note(context.request))
-    return _submit(context, command, "This hold is released." if reason else "The order is released.")
+    done = Redirect("This hold is released." if reason else "The order is released.", "order", {"order_id": order_id})
+    if not context.request.form.get("confirmed"):
+        with suppress(EffectChanged):
+            return run_command(context, command, done, expect=Effect())
+    return confirm_on_order(context, command, done.message, "Release the hold" if reason else "Release all holds")
 
 
 def cancel(context: RequestContext, order_id: str) -> ViewResult:

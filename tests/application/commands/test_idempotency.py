@@ -62,10 +62,8 @@ def test_one_of_two_concurrent_requests_with_the_same_key_is_applied(shop, subje
 def test_stacked_cancellations_keep_their_own_keys_and_add_up_to_the_total(shop):
     shop.place("o1")
     commands = {"a": CancelOrder("o1", lines={1: 1}), "b": CancelOrder("o1", lines={1: 1}), "c": CancelOrder("o1")}
-    released = [
-        shop.handler.execute(command, actor="ada", key=key).effect.released for key, command in commands.items()
-    ]
-    assert released == [eur(334), eur(333), eur(3832)]
+    reduced = [shop.handler.execute(command, actor="ada", key=key).effect.reduced for key, command in commands.items()]
+    assert reduced == [eur(334), eur(333), eur(3832)]
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), woken=True)
     assert [outcome(shop, command, key) for key, command in commands.items()] == ["duplicate"] * 3

@@ -126,7 +126,7 @@ def test_pages_list_breakers_dead_letters_and_order_items_once(operator):
 
 def test_a_cancellation_owes_the_gift_card_until_it_is_settled(operator):
     operator.place(settled=GIFT_CARD)
-    assert "release EUR 19.99, owe EUR 10.01" in operator.run("orders cancel o1 --line 2:1").stderr
+    assert "reduce the total by EUR 19.99, owe EUR 10.01" in operator.run("orders cancel o1 --line 2:1").stderr
     operator.work()
     assert "EUR 10.01 is owed to Gift card" in operator.run("orders show o1").stdout
     [first] = operator.items()

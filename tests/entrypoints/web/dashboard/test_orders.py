@@ -14,7 +14,8 @@ from orderwright.application.submission.schema import OrderSubmission
 from orderwright.application.submission.to_event import to_placed
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
-from orderwright.domain.payment import CapturedExternally, RefundedExternally
+from orderwright.domain.order import HoldReason
+from orderwright.domain.payment import Authorized, CapturedExternally, RefundedExternally
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
@@ -261,3 +262,20 @@ def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin)
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     page = " ".join(admin.page("/order/o1").text.split())
     assert "Net captured EUR 39.99 Capture at provider EUR 44.99 Refund at provider EUR 5.00" in page
+
+
+def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
+    shop.place("o1")
+    now, total = shop.store.now(), Money(amount=4499, currency="EUR")
+    events = [
+        Authorized(key="k", reference="pi_1", taken="pi_1", amount=total, expires_at=now, at=now),
+        RefundedExternally(payment="pi_1", reference="re_1", amount=total, at=now),
+    ]
+    stored = [("payment-o1", event) for event in events]
+    shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
+    shop.handler.execute(HoldOrder("o1", reason=HoldReason.PAYMENT_REVIEW), actor="ada")
+    review = admin.review("/order/o1", "/release/")
+    assert "Release the hold and ship goods worth EUR 44.99 unpaid" in review.text
+    assert shop.view("o1").order.holds
+    assert "This hold is released." in admin.follow(admin.confirm(review))
+    assert not shop.view("o1").order.holds

@@ -1,0 +1,63 @@
+"""Predict what the workers will do with an order's money after a shipment or a cancellation.
+
+Amounts are in minor units. A `value` is a running total of the order's goods, as in `capture_amounts`.
+"""
+
+from dataclasses import dataclass
+
+from orderwright.domain.process.balance import balance, repaid
+from orderwright.domain.process.capture_amounts import unused_credit, value_handed_over, value_paid
+from orderwright.domain.process.order_view import OrderView
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Funding:
+    """How goods are paid. `unpaid` was paid in advance, but an external refund or a lost dispute took it back."""
+
+    charged: int
+    prepaid: int
+    unpaid: int
+
+
+def to_charge(view: OrderView, value: int) -> int:
+    """Return what the gateway must still collect for goods worth `value`."""
+    return max(0, value - value_paid(view).amount - unused_credit(view) - view.payment.prepaid_remainder())
+
+
+def funding(view: OrderView, value: int) -> Funding:
+    """Return how the goods are paid that raise the shipped total to `value`."""
+    shipped = value_handed_over(view).amount
+    charged = to_charge(view, value) - to_charge(view, shipped)
+    covered = value - shipped - charged
+    unpaid = _shortfall(view, value) - _shortfall(view, shipped)
+    return Funding(charged=charged, prepaid=covered - unpaid, unpaid=unpaid)
+
+
+def to_release(view: OrderView, value: int) -> int:
+    """Return the part of the authorization that is voided if only goods worth `value` remain."""
+    payment = view.payment
+    if payment.taken or payment.closed_by_capture:
+        return 0
+    return max(0, payment.remainder() - to_charge(view, value))
+
+
+def to_refund(view: OrderView, value: int) -> int:
+    """Return what `balance.refunds_due` will yield in the order's currency if only goods worth `value` remain."""
+    payment, credit = view.payment, unused_credit(view) - (value - value_paid(view).amount)
+    prepaid = max(0, payment.prepaid_remainder() + min(0, credit))
+    credit = max(0, credit - sum(amount.amount for amount in payment.settled.values()))
+    return max(0, min(prepaid + credit - repaid(view) - _taken_back(view), _kept(view)))
+
+
+def _shortfall(view: OrderView, value: int) -> int:
+    return max(0, min(_taken_back(view), value - to_charge(view, value) - _kept(view)))
+
+
+def _taken_back(view: OrderView) -> int:
+    payment, currency = view.payment, value_paid(view).currency
+    return payment.refunded_externally(currency) - payment.returned_credit(currency) + payment.taken_back(currency)
+
+
+def _kept(view: OrderView) -> int:
+    money = balance(view)
+    return money.received - money.refunded - money.refunds_owed - money.lost

@@ -1,0 +1,46 @@
+"""Explain a hold to an operator. The texts use amounts and codes only, because a hold's note may hold personal data."""
+
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import HoldReason
+from orderwright.domain.process.balance import balance
+from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
+from orderwright.domain.process.forecast import funding, to_charge
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.values import Money
+
+
+def hold_cause(view: OrderView, reason: HoldReason) -> str:
+    """Return what the payment's state shows about the cause of a hold, or an empty string."""
+    payment, total = view.payment, value_ordered(view)
+    if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
+        code = payment.decline_codes[payment.authorizations]
+        if code == "payment_of_another_order":
+            return "its payment belongs to another order"
+        return f"the payment was declined ({code})"
+    if reason is HoldReason.PAYMENT_REVIEW:
+        refunded = payment.refunded_externally(total.currency)
+        cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
+        return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
+    return ""
+
+
+def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:
+    """Return the next step in words, and the name and options of its CLI command."""
+    value, release = value_remaining(view).amount, ("orders release", f"--reason {reason}")
+    if reason is HoldReason.AWAITING_PAYMENT:
+        action = "Get a working payment method from the customer, or cancel the order."
+        return (action, "orders change", "--payment-token-file FILE") if view.payment.declined else (action, *release)
+    if reason is HoldReason.INCORRECT_ADDRESS:
+        return "Correct the address, or cancel the order.", *release
+    if unpaid := funding(view, value).unpaid:
+        action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
+        return action, "orders cancel", "--reason other"
+    action = "Review the order, then release or cancel it."
+    if reason is HoldReason.PAYMENT_REVIEW:
+        due = to_charge(view, value)
+        action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
+    return action, *release
+
+
+def _format(view: OrderView, amount: int) -> str:
+    return format_money(Money(amount=amount, currency=value_ordered(view).currency))
