@@ -58,6 +58,11 @@ class OrderDetail:
         return [] if self.is_historical else order_items(self.view)
 
     @property
+    def paid_at_checkout(self) -> int:
+        """The minor units that the checkout captured. `summary.captured` includes them only once they are used."""
+        return sum(self.view.payment.accepted.values())
+
+    @property
     def person(self) -> Mapping[str, Any] | str:
         """The latest personal data, or a placeholder if it is redacted or erased."""
         versions: list[Mapping[str, Any] | str] = [

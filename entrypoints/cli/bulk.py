@@ -25,7 +25,7 @@ class Row(Protocol):
 R = TypeVar("R", bound=Row)
 
 
-def execute_rows(
+def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     cli: Cli,
     rows: Sequence[R],
     execute: "Callable[[R], CommandResult]",
@@ -33,6 +33,7 @@ def execute_rows(
     summary: str,
     dry_run: bool,
     duplicate: str = "",
+    label: Callable[[R], str] = lambda row: row.location,
 ) -> int:
     """Return the exit code. A row that comes too late counts as rejected. A dry run prints the effect of every row."""
     applied = unchanged = messages = 0
@@ -49,13 +50,13 @@ def execute_rows(
                 notable = dry_run or not result.applied or result.effect.other_orders or result.effect.owed
                 message = describe(result, duplicate) if notable else ""
             if message and (dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
-                cli.echo(f"{row.location}: {message}")
+                cli.echo(f"{label(row)}: {message}")
             show(number, len(rows))
     if messages > MAX_MESSAGES:
         cli.echo(f"... and {messages - MAX_MESSAGES} more lines")
     succeeded = applied + unchanged
     others = {"unchanged": unchanged, "rejected": len(rows) - succeeded}
-    details = "".join(f", {count} {label}" for label, count in others.items() if count)
+    details = "".join(f", {count} {name}" for name, count in others.items() if count)
     cli.echo(f"{'dry run: ' if dry_run else ''}{applied} of {len(rows)} {summary}{details}")
     if succeeded == len(rows):
         return OK

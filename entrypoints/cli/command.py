@@ -122,6 +122,14 @@ class Cli:
         """Write one object to standard output."""
         emit_object(value, self.output_format)
 
+    def use_dev_simulator(self) -> None:
+        """Use the simulator of a running `orderwright dev` if no gateway is configured."""
+        from orderwright.entrypoints.demo.data_directory import dev_simulator_url
+
+        settings, origins = self.loaded
+        if not settings.gateway_url and (url := dev_simulator_url(settings.data_dir)):
+            self.loaded = settings.model_copy(update={"gateway_url": url}), origins
+
     @staticmethod
     def echo(message: str) -> None:
         """Write a message to standard error, with control characters escaped."""

@@ -26,11 +26,8 @@ def doctor(
     from orderwright.application.doctor import examine
     from orderwright.application.doctor.findings import check_title
     from orderwright.entrypoints.bootstrap.doctor import health_checks
-    from orderwright.entrypoints.demo.data_directory import dev_simulator_url
 
-    settings, origins = cli.loaded
-    if not settings.gateway_url and (url := dev_simulator_url(settings.data_dir)):
-        cli.loaded = settings.model_copy(update={"gateway_url": url}), origins
+    cli.use_dev_simulator()
     with cli.runtime() as runtime, progress("reading events") as show:
         findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
     if cli.output_format == "table":

@@ -105,7 +105,14 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
             )
             return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
 
-        return execute_rows(cli, rows, cancel_row, summary="cancellations requested", dry_run=dry_run)
+        return execute_rows(
+            cli,
+            rows,
+            cancel_row,
+            summary="cancellations requested",
+            dry_run=dry_run,
+            label=lambda row: f"{row.location}: {decode_id(row.order_id)}",
+        )
 
 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:

@@ -96,9 +96,12 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
         return
     placed = {**order["events"][0]["data"], "person": order["person"]}
     details = format_details(placed, lambda amount: format_money(amount, order["currency"]))
+    amounts = list(_AMOUNT_FIELDS)
+    if order["paid_at_checkout"]:
+        formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
+        amounts.insert(1, "paid_at_checkout")
     cli.object(
-        {key: formatted[key] for key in ("order_id", "customer_id", *_STATUS_FIELDS, *_AMOUNT_FIELDS, "placed_at")}
-        | details
+        {key: formatted[key] for key in ("order_id", "customer_id", *_STATUS_FIELDS, *amounts, "placed_at")} | details
     )
     for title, key, columns in _SECTIONS:
         if formatted[key]:
@@ -132,6 +135,7 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
         "person": order.person,
         "lines": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.lines],
         "parcels": order.summary.parcel_details,
+        "paid_at_checkout": order.paid_at_checkout,
         "unpaid": order.unpaid,
         "attention": [item_row(item) for item in order.attention],
         "notes": [_note_row(_event_row(event)) for event in order.notes],

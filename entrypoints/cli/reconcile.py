@@ -44,6 +44,7 @@ def reconcile(
     ] = None,
 ) -> int:
     """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference."""
+    cli.use_dev_simulator()
     with cli.runtime() as runtime:
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
@@ -105,7 +106,7 @@ def _compare_provider(
     query, since = runtime.queries.reconciliation, datetime.now(UTC) - timedelta(days=days) if days else None
     with progress("reading payments") as show:
         comparison = query.provider(runtime.gateway.payment_listing(query.bindings), since, timeout, show)
-        yield from comparison.compare()
+        yield from _suggest_sync(comparison.compare(), summary_lines)
     summary_lines.append(f"{comparison.compared} payments at Stripe compared")
 
 
@@ -115,8 +116,18 @@ def _compare_export(
 
     with progress("reading payments") as show:
         comparison = runtime.queries.reconciliation.export(export, show)
-        yield from comparison.compare()
+        yield from _suggest_sync(comparison.compare(), summary_lines)
     summary_lines.append(f"{comparison.compared} payments of the export compared")
+
+
+def _suggest_sync(differences: "Iterator[Difference]", summary_lines: list[str]) -> "Iterator[Difference]":
+    """Yield the differences with Stripe, then add the next step to `summary_lines` if any concerns an order."""
+    found = False
+    for difference in differences:
+        found |= bool(difference.order_id)
+        yield difference
+    if found:
+        summary_lines.append("to record changes made at Stripe, run: orderwright payments sync ORDER")
 
 
 def _read_stock_count(cli: Cli, path: Path) -> "Mapping[str, int]":

@@ -155,7 +155,7 @@ def test_bulk_csv_commands_are_idempotent(program: Program, tmp_path: Path) -> N
     cancelled = program.call(*command)
     assert (cancelled.code, "2 of 3 cancellations requested" in cancelled.err) == (4, True)
     assert program.call(*command).err.count("already done") == 2
-    assert "cancel.csv line 5: there is no order A-9" in cancelled.err
+    assert "cancel.csv line 5: A-9: there is no order A-9" in cancelled.err
     assert [event["type"] for event in order(program, "A-2")["events"]] == ["OrderPlaced", "CancellationRequested"]
 
 

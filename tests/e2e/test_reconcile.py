@@ -78,10 +78,12 @@ def test_an_export_of_payments_is_compared_by_the_gateways_references(
     matching = program.call("reconcile", "--statement", "payments.csv", "--json")
     assert (matching.code, matching.json()) == (0, [])
     assert "3 payments of the export compared" in matching.err
+    assert "payments sync" not in matching.err
     unknown_payment = rows[0].replace(paid[0][0], "ch_stranger")
     (tmp_path / "payments.csv").write_text(
         "\n".join([header, rows[0].replace("5.00", "4.00"), *rows[1:], unknown_payment])
     )
+    assert "orderwright payments sync ORDER" in program.call("reconcile", "--statement", "payments.csv").err
     mismatched = program.call("reconcile", "--statement", "payments.csv", "--json")
     assert [(entry["kind"], entry["subject"]) for entry in mismatched.json()][1:] == [("unknown here", "ch_stranger")]
     assert (mismatched.code, mismatched.json()[0]["kind"]) == (1, "another amount")

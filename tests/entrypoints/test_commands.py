@@ -1,6 +1,7 @@
 """Commands behave the same through the CLI, the dashboard and Python."""
 
 import json
+import re
 
 import pytest
 from msgspec.structs import asdict
@@ -8,8 +9,11 @@ from typer.testing import CliRunner
 
 from orderwright import CommandRefused, OrderDesk
 from orderwright import commands as c
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load
+from orderwright.domain.payment import Authorized
 from orderwright.domain.process import Policy
+from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.registry import app
@@ -205,6 +209,16 @@ def test_a_file_summary_counts_each_result(shop, cli, tmp_path):
     (tmp_path / "rows.csv").write_text("Order No\no1\no2\no3\n")
     result = cli("orders cancel --file rows.csv")
     assert (result.exit_code, "1 of 3 cancellations requested, 1 unchanged, 1 rejected" in result.stderr) == (4, True)
+    assert "rows.csv line 3: o2: nothing to do" in result.stderr
+
+
+def test_show_includes_the_amount_paid_at_checkout(shop, cli):
+    shop.place("o1")
+    assert "checkout" not in cli("orders show o1").stdout
+    now, total = shop.store.now(), Money(amount=4499, currency="EUR")
+    paid = [("payment-o1", Authorized(key="k", reference="pi_1", taken="pi_1", amount=total, expires_at=now, at=now))]
+    shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=paid, meta=Meta(command_id="1"))])
+    assert re.search(r"paid.at.checkout\W+EUR 44.99", cli("orders show o1").stdout)
 
 
 def test_mistyped_arguments_are_reported(cli):

@@ -3,7 +3,9 @@
 import json
 import re
 import time
+from base64 import b64decode
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from random import random
 from secrets import token_hex
@@ -21,7 +23,7 @@ from orderwright.infrastructure.simulator.stripe.request_bodies import BankActio
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 from orderwright.infrastructure.simulator.stripe.timers import catch_up
 
-_KEY = re.compile(r"Bearer [sr]k_test_\w+")
+_KEY = re.compile(r"[sr]k_test_\w+")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -138,12 +140,21 @@ class RequestHandler:
 def _check_permission(request: Request, behavior: Behavior) -> None:
     resource = request.path.replace("checkout/", "checkout_").split("/")[2].removesuffix("s")
     permission = f"{resource}_{'read' if request.method == 'GET' else 'write'}"
-    if request.headers["authorization"].startswith("Bearer rk_") and permission in behavior.denied:
+    if _api_key(request).startswith("rk_") and permission in behavior.denied:
         raise ApiError(403, "invalid_request_error", f"The provided key lacks the 'rak_{permission}' permission.")
 
 
+def _api_key(request: Request) -> str:
+    """Return the bearer token, or the user name of Basic authentication."""
+    scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
+    if scheme.lower() == "basic":
+        with suppress(ValueError):
+            return b64decode(credentials, validate=True).decode().partition(":")[0]
+    return credentials if scheme.lower() == "bearer" else ""
+
+
 def _authenticate(request: Request) -> None:
-    if not _KEY.fullmatch(request.headers.get("authorization", "")):
+    if not _KEY.fullmatch(_api_key(request)):
         message = "Invalid API Key provided: this simulator accepts only sk_test_... and rk_test_... keys"
         raise ApiError(401, "invalid_request_error", message, replayable=False)
 

@@ -274,6 +274,9 @@ def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
     stored = [("payment-o1", event) for event in events]
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     shop.handler.execute(HoldOrder("o1", reason=HoldReason.PAYMENT_REVIEW), actor="ada")
+    page = " ".join(admin.page("/order/o1").text.split())
+    assert "Paid at checkout EUR 44.99" in page
+    assert "Net captured EUR 0.00" in page
     review = admin.review("/order/o1", "/release/")
     assert "Release the hold and ship goods worth EUR 44.99 unpaid" in review.text
     assert shop.view("o1").order.holds

@@ -4,6 +4,7 @@ import json
 import signal
 import subprocess
 import sys
+from base64 import b64encode
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -48,3 +49,16 @@ def test_invalid_request_is_rejected(stripe_account: StripeAccount, path: str, b
     with caught.value as error:
         assert error.status == status
         assert json.load(error)["error"]["message"]
+
+
+def test_basic_authentication_takes_the_key_as_user_name(stripe_account):
+    def get(credentials):
+        headers = {"authorization": f"Basic {credentials}"}
+        return urlopen(Request(f"{stripe_account.url}/v1/payment_intents", headers=headers), timeout=10)
+
+    with get(b64encode(b"sk_test_x:").decode()) as response:
+        assert response.status == 200
+    for credentials in (b64encode(b"wrong:").decode(), "not base64"):
+        with pytest.raises(HTTPError, match="401") as rejected:
+            get(credentials)
+        rejected.value.close()
