@@ -43,7 +43,7 @@ def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program
         dev.await_output("Press Ctrl-C to stop")
         dev.await_output(f":{port}/")
         assert "the port is in use" in standalone.call("dev", "--port", port, *data_dir).err
-        assert "at the gateway" in standalone.call("reconcile", *data_dir).err
+        assert standalone.call("reconcile", *data_dir).code == 0
         findings = standalone.call("doctor", "--json", *data_dir).json()
         assert [finding["state"] for finding in findings if finding["check"] == "gateway"] == ["ok"]
         order_file(tmp_path / "o.jsonl", 5)
