@@ -75,4 +75,4 @@ def _validate_wake_ups(inbound: Inbound) -> str:
         raise CommandRefused(error.reason) from None
     if batch.step not in set(Step):
         raise CommandRefused(f"step {batch.step!r} is unknown to this version of Orderwright")
-    return f"would wake {len(batch.orders)} orders for {batch.step}"
+    return f"would notify the workers to run the {batch.step} step for {len(batch.orders)} orders"

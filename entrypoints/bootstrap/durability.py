@@ -23,7 +23,8 @@ def require_durability(
     disabled = " and ".join(f"{name} = off" for name, value in settings.items() if value == "off")
     if disabled and not accept_data_loss:
         raise Misconfigured(
-            f"the database may lose accepted orders in a crash ({disabled}): enable this on the server and in any"
+            f"the database may lose accepted orders in a crash ({disabled}): set each listed setting to"
+            " on, in the PostgreSQL server configuration and in any"
             " database or role override; if losing orders is acceptable, set accept_data_loss = true"
             " (ORDERWRIGHT_ACCEPT_DATA_LOSS); if the storage needs no fsync, as on Neon, set durable_storage = true"
         )

@@ -95,7 +95,10 @@ class Projections:
         if keep_live:
             self.status([name])  # rejects an unknown name
         elif name in {model.name for model in self._select(None)}:
-            raise CommandRefused(f"{name} is built in or still in the `projections` setting; use --keep-live")
+            raise CommandRefused(
+                f"{name} is built in or still in the `projections` setting; use --keep-live to drop only"
+                " its rebuild and rollback tables"
+            )
         drop(self._direct, name, keep_live=keep_live)
 
     @cached_property

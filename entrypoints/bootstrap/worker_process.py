@@ -129,6 +129,6 @@ class WorkerRole:
     def _on_message(self, inbound: Inbound) -> None:
         batch = decode_wakeups(inbound.body)
         if batch.step not in set(Step):
-            raise UndecodableMessage(f"step {batch.step!r} is unknown to this version")
+            raise UndecodableMessage(f"step {batch.step!r} is unknown to this version of Orderwright")
         on_no_jobs = lambda: self._unknown_orders.submit(inbound, batch.orders)  # noqa: E731 - a small callback
         self._worker.mailbox.put(WakeUp(batch.orders, inbound.ack, on_no_jobs))

@@ -14,7 +14,9 @@ from orderwright.entrypoints.cli.process_commands import WithParent, serve
 def alerts(
     cli: Cli,
     *,
-    once: Annotated[bool, typer.Option("--once", help="check once and print the daily summary; send no email")] = False,
+    once: Annotated[
+        bool, typer.Option("--once", help="check the alert conditions once and print the daily summary; send no email")
+    ] = False,
     with_parent: WithParent = False,
 ) -> int:
     """Email alerts and a daily summary to the addresses in alert_mail.

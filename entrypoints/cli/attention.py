@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.attention import AttentionItem
     from orderwright.domain.process.attention import Item
 
-app = group("attention", "List, dismiss and settle what needs an operator.")
+app = group("attention", "List, dismiss and settle order problems that need an operator.")
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 ItemKey = Annotated[str, typer.Argument(metavar="ITEM", help="the item in `attention list`, such as parcel-1")]
@@ -27,7 +27,7 @@ COLUMNS = ["order_id", "item", "kind", "since", "amount", "currency", "problem",
 def list_items(
     cli: Cli,
     *,
-    kind: Annotated[str | None, typer.Option(help="only this kind, such as money_owed or hold")] = None,
+    kind: Annotated[str | None, typer.Option(help="list only this kind of problem, such as money_owed or hold")] = None,
     limit: Annotated[int, typer.Option(help="maximum number of items", min=1, max=100_000)] = 50,
     after: Annotated[str | None, typer.Option(help="the cursor that the previous page printed")] = None,
 ) -> None:

@@ -36,7 +36,11 @@ MAX_DURATION = timedelta(days=365)
 Name = Annotated[str, typer.Argument(metavar="NAME", help="risk, payment, carrier, warehouse or mail")]
 Duration = Annotated[
     str | None,
-    typer.Option("--for", help="duration, such as 90s, 10m or 2h (default: until `breakers auto`)", show_default=False),
+    typer.Option(
+        "--for",
+        help="how long to override the circuit breaker, such as 90s, 10m or 2h (default: until `breakers auto`)",
+        show_default=False,
+    ),
 ]
 
 

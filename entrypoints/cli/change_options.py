@@ -18,7 +18,10 @@ Note = Annotated[str, typer.Option(help="an explanation, stored in the order's h
 Key = Annotated[
     str,
     typer.Option(
-        "--key", "--command-id", help="idempotency key, such as ticket-17: a repeat has no effect", show_default=False
+        "--key",
+        "--command-id",
+        help="idempotency key, such as ticket-17: repeating the command with the same key has no effect",
+        show_default=False,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]

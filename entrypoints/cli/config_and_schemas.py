@@ -14,7 +14,9 @@ schemas = group("schemas", "Export JSON Schemas of orders and events. Works offl
 
 @command(config, "show", data=True)
 def show(
-    cli: Cli, *, origin: Annotated[bool, typer.Option("--origin", help="show the source of each value")] = False
+    cli: Cli,
+    *,
+    origin: Annotated[bool, typer.Option("--origin", help="show where each setting's value comes from")] = False,
 ) -> None:
     """Show every setting; secrets are masked."""
     from orderwright.application.settings.model import with_aliases

@@ -38,8 +38,13 @@ def erase(  # noqa: PLR0913 - one parameter per option
     customer_id: CustomerId = None,
     email: Email = None,
     order: Guest = None,
-    again: Annotated[bool, typer.Option("--again", help="repeat all logged erasures after restoring a backup")] = False,
-    reason: Annotated[str, typer.Option(help="reason for the erasure (required); it is kept, so omit names")] = "",
+    again: Annotated[
+        bool, typer.Option("--again", help="repeat all logged GDPR erasures after restoring a backup")
+    ] = False,
+    reason: Annotated[
+        str,
+        typer.Option(help="reason for the GDPR erasure (required); the reason stays on record, so omit personal data"),
+    ] = "",
     yes: Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")] = False,
 ) -> int:
     """Permanently erase a customer's names, addresses, notes and messages. This cannot be undone.

@@ -73,9 +73,18 @@ def resolve(
             show_default=False,
         ),
     ] = None,
-    reference: Annotated[str, typer.Option(help="the external service's ID of the operation, with --happened")] = "",
+    reference: Annotated[
+        str,
+        typer.Option(
+            help="ID that the external service gave the operation, such as a payment ID; required with --happened"
+        ),
+    ] = "",
     captured: Annotated[
-        bool, typer.Option("--captured", help="for an authorization: the payment was also captured")
+        bool,
+        typer.Option(
+            "--captured",
+            help="when resolving a payment authorization, record that the gateway also captured the payment",
+        ),
     ] = False,
     reason: Reason = "",
 ) -> int:
@@ -95,7 +104,7 @@ def edit(
     *,
     letter_id: DeadLetterId,
     file: Annotated[
-        Path | None, typer.Option(help="file with the new body; - is standard input", show_default=False)
+        Path | None, typer.Option(help="file with the new message body; - is standard input", show_default=False)
     ] = None,
     reason: Reason = "",
     then_retry: Annotated[bool, typer.Option("--retry", help="retry the edited copy immediately")] = False,

@@ -26,11 +26,15 @@ if TYPE_CHECKING:
 def events(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
-    after: Annotated[int, typer.Option(metavar="POSITION", min=0, help="start after this position")] = 0,
+    after: Annotated[
+        int, typer.Option(metavar="POSITION", min=0, help="start after this position in the event log")
+    ] = 0,
     types: Annotated[list[str] | None, typer.Option("--type", help="event type, such as Captured; repeatable")] = None,
-    order: Annotated[str | None, typer.Option(metavar="ID", help="only this order, without stock events")] = None,
+    order: Annotated[
+        str | None, typer.Option(metavar="ID", help="show only the events of this order ID, without stock events")
+    ] = None,
     since: Annotated[str | None, typer.Option(help="first date or time to include, or an age such as 2h")] = None,
-    until: Annotated[str | None, typer.Option(help="last date or time to include, or an age")] = None,
+    until: Annotated[str | None, typer.Option(help="last date or time to include, or an age such as 2h")] = None,
     follow: Annotated[bool, typer.Option("--follow", "-f", help="keep printing new events until interrupted")] = False,
 ) -> None:
     """Print events in order. Personal data stays encrypted, and payment tokens are redacted."""

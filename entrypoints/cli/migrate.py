@@ -65,12 +65,16 @@ def grants(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     writer: Annotated[
-        str | None, typer.Option(help="database role for intake, workers, relay and dlq-consumer")
+        str | None, typer.Option(help="database role for the intake, worker, relay and dlq-consumer processes")
     ] = None,
     projector: Annotated[str | None, typer.Option(help="database role for projectors")] = None,
-    reader: Annotated[str | None, typer.Option(help="read-only role")] = None,
+    reader: Annotated[str | None, typer.Option(help="read-only database role")] = None,
     keys: Annotated[
-        str | None, typer.Option(help="database role for customer encryption keys (keys_url); --writer loses access")
+        str | None,
+        typer.Option(
+            help="database role in the keys_url setting; it gets access to the customer encryption keys"
+            " instead of the --writer role"
+        ),
     ] = None,
     broker: Annotated[str | None, typer.Option(help="database role for the pgmq:// queues")] = None,
     sql_only: Annotated[bool, typer.Option("--sql", help="print the statements instead of executing them")] = False,
@@ -89,7 +93,7 @@ def grants(  # noqa: PLR0913 - one parameter per option
             print(migrations.grants_script(names), end="")
             return 0
         remaining = migrations.grant(names)
-    cli.echo(f"granted to {', '.join(names.values())}")
+    cli.echo(f"privileges granted to {', '.join(names.values())}")
     for statement in remaining:
         cli.echo(f"insufficient privileges; ask a database administrator to run: {statement}")
     return 0
@@ -100,4 +104,4 @@ def revoke(cli: Cli, roles: Annotated[list[str], typer.Argument(help="database r
     """Revoke the roles' privileges on Orderwright's tables. Other tables in the schema are not affected."""
     with cli.runtime() as runtime:
         runtime.maintenance.migrations().revoke(roles)
-    cli.echo(f"revoked from {', '.join(roles)}")
+    cli.echo(f"privileges revoked from {', '.join(roles)}")

@@ -156,7 +156,7 @@ def hold(  # noqa: PLR0913 - one parameter per option
     until: Annotated[
         datetime | None,
         typer.Option(
-            help="cancel the order if it is still held at this time (in time_zone)",
+            help="cancel the order if it is still on hold at this time (in the configured time zone)",
             formats=["%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"],
         ),
     ] = None,
@@ -176,7 +176,9 @@ def release(
     cli: Cli,
     *,
     order_id: OrderId,
-    reason: Annotated[HoldReason | None, typer.Option(help="release only this hold (default: all)")] = None,
+    reason: Annotated[
+        HoldReason | None, typer.Option(help="release only the hold with this reason (default: all holds)")
+    ] = None,
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,
@@ -194,10 +196,11 @@ def change(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     ship_to: Annotated[
-        Path | None, typer.Option(help="JSON with the new address, as in an order; - is standard input")
+        Path | None,
+        typer.Option(help="JSON file with the new shipping address, in the format used in orders; - is standard input"),
     ] = None,
     payment_token_file: Annotated[
-        Path | None, typer.Option(help="file with the gateway's new payment token; - is standard input")
+        Path | None, typer.Option(help="file with the new token from the payment gateway; - is standard input")
     ] = None,
     note: Annotated[str, typer.Option(help="an explanation of the address change")] = "",
     key: Key = "",
@@ -234,7 +237,7 @@ def collect(
     order_id: OrderId,
     how: Annotated[
         CollectChoice,
-        typer.Option(help="charge again, record as paid elsewhere, or write off"),
+        typer.Option(help="how to settle the order's unpaid amount"),
     ] = CollectChoice.AGAIN,
     note: Note = "",
     key: Key = "",

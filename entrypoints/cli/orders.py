@@ -43,7 +43,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
     email: Annotated[str | None, typer.Option(help="filter by customer email address")] = None,
     stuck: Annotated[
         bool,
-        typer.Option("--stuck", help="only orders with an item in `attention list`"),
+        typer.Option("--stuck", help="list only orders that need an operator (see `orderwright attention list`)"),
     ] = False,
     limit: Annotated[int, typer.Option(help="maximum number of orders", min=1, max=100_000)] = 50,
     at_least: MinPosition = 0,

@@ -63,11 +63,13 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     parcel: Number = None,
-    tracking: Annotated[str, typer.Option(help="the tracking number, if it differs from the label's")] = "",
+    tracking: Annotated[
+        str, typer.Option(help="the tracking number, if it differs from the one on the shipping label")
+    ] = "",
     carrier: Annotated[str, typer.Option(help="the carrier's name")] = "",
     line: Annotated[
         list[str] | None,
-        typer.Option(help="units shipped: 2:1 is one unit of line 2; the rest follows in another parcel"),
+        typer.Option(help="units shipped: 2:1 is one unit of order line 2; the remaining units ship in another parcel"),
     ] = None,
     key: Key = "",
     dry_run: DryRun = False,
@@ -89,7 +91,10 @@ def short(  # noqa: PLR0913 - one parameter per option
     parcel: Number = None,
     line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of line 2")],
     additional: Annotated[
-        bool, typer.Option("--additional", help="count these missing units even if an identical report exists")
+        bool,
+        typer.Option(
+            "--additional", help="write off the missing units even if an identical shortage was already reported"
+        ),
     ] = False,
     key: Key = "",
     dry_run: DryRun = False,

@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId
 
-app = group("payments", "Refund customers and sync payments with the provider.")
+app = group("payments", "Refund customers and sync payments with the payment gateway.")
 
 
 @command(app, "refund")
@@ -26,7 +26,9 @@ def refund(  # noqa: PLR0913 - one parameter per option
         list[str] | None,
         typer.Option(help="units to refund: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
     ] = None,
-    shipping: Annotated[bool, typer.Option("--shipping", help="refund shipping, alone or with --line")] = False,
+    shipping: Annotated[
+        bool, typer.Option("--shipping", help="refund the shipping charge, alone or with --line")
+    ] = False,
     amount: Annotated[
         str | None, typer.Option(help="amount to refund: 5.00, or 500 in minor units", show_default=False)
     ] = None,
@@ -73,8 +75,8 @@ def refund_failed(
     cli: Cli,
     *,
     order_id: OrderId,
-    reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="the gateway's ID of the refund")],
-    code: Annotated[str, typer.Option(help="the gateway's failure code")] = "bounced",
+    reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="the payment gateway's ID of the refund")],
+    code: Annotated[str, typer.Option(help="the payment gateway's failure code for the refund")] = "bounced",
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:

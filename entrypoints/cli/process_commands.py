@@ -23,8 +23,10 @@ if TYPE_CHECKING:
 WORKER_OPTIONS = {
     **GATEWAY_OPTIONS,
     "call_threads": setting("--threads", int, "concurrent calls per external service", "ORDERWRIGHT_CALL_THREADS"),
-    "batch": setting("--batch", int, "maximum orders per database append", "ORDERWRIGHT_BATCH"),
-    "grace_s": setting("--drain-timeout", float, "seconds to finish after SIGTERM", "ORDERWRIGHT_GRACE_S"),
+    "batch": setting("--batch", int, "maximum number of orders per database write", "ORDERWRIGHT_BATCH"),
+    "grace_s": setting(
+        "--drain-timeout", float, "seconds allowed to finish work in progress after SIGTERM", "ORDERWRIGHT_GRACE_S"
+    ),
 }
 Partitions = Annotated[
     int | None,
@@ -59,7 +61,9 @@ def serve(cli: Cli, name: str, create_role: "Callable[[Runtime, HeartbeatPort], 
 @command(app, "worker", settings=WORKER_OPTIONS)
 def worker(
     cli: Cli,
-    steps: Annotated[str, typer.Option(help="comma-separated steps to run (default: all)")] = "",
+    steps: Annotated[
+        str, typer.Option(help="comma-separated order processing steps to run, such as capture,label (default: all)")
+    ] = "",
     name: Annotated[str | None, typer.Option(help="worker name in logs and the job queue")] = None,
     *,
     with_parent: WithParent = False,

@@ -42,7 +42,9 @@ def wait(
     cli: Cli,
     names: Names = None,
     *,
-    position: Annotated[int | None, typer.Option(min=0, help="event position (default: the newest event)")] = None,
+    position: Annotated[
+        int | None, typer.Option(min=0, help="event log position to wait for (default: the newest event)")
+    ] = None,
     timeout: Annotated[float, typer.Option(min=0, max=86_400, help="seconds to wait")] = 30.0,
 ) -> None:
     """Wait until projections have applied all events up to a position."""
@@ -54,7 +56,9 @@ def wait(
 
 @command(app, "diff", data=True)
 def diff(
-    cli: Cli, name: Name, limit: Annotated[int, typer.Option(min=0, max=10_000, help="example rows per table")] = 20
+    cli: Cli,
+    name: Name,
+    limit: Annotated[int, typer.Option(min=0, max=10_000, help="number of differing rows to show per table")] = 20,
 ) -> None:
     """Compare the build from `replay --no-switch` with the live tables, at the same event position."""
     with cli.runtime() as runtime:
@@ -97,7 +101,12 @@ def drop(
     cli: Cli,
     name: Name,
     *,
-    keep_live: Annotated[bool, typer.Option("--keep-live", help="drop only the build and the rollback copy")] = False,
+    keep_live: Annotated[
+        bool,
+        typer.Option(
+            "--keep-live", help="keep the projection's live tables; drop only its rebuild and rollback tables"
+        ),
+    ] = False,
 ) -> None:
     """Drop the tables and checkpoint of a projection that is no longer in the `projections` setting."""
     with cli.runtime() as runtime:
@@ -111,7 +120,9 @@ def partition(
     partitions: Annotated[int, typer.Argument(min=1, max=64, help="new number of partitions")],
     names: Names = None,
     *,
-    wait_s: Annotated[float, typer.Option("--wait", min=0, max=3600, help="seconds to wait for completion")] = 0.0,
+    wait_s: Annotated[
+        float, typer.Option("--wait", min=0, max=3600, help="seconds to wait for repartitioning to finish")
+    ] = 0.0,
 ) -> int:
     """Change the number of partitions that projectors share, without downtime.
 
@@ -126,7 +137,7 @@ def partition(
     cli.rows(rows, ["name", "state", "partitions", "wanted", "position", "barrier"])
     if done:
         return 0
-    cli.echo("the change takes effect once the projectors have advanced every partition to the same event")
+    cli.echo("the new partition count takes effect once the projectors have advanced every partition to the same event")
     for row in rows:
         if row["wanted"] and row["state"] == "stopped":
             cli.echo(f"{row['name']} has a stopped partition, which blocks repartitioning: {row['reason']}")

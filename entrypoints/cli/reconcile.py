@@ -29,7 +29,9 @@ def reconcile(
     cli: Cli,
     statement: Annotated[
         Path | None,
-        typer.Option(help="read the gateway's ledger from a file (JSON or Stripe payments CSV)", exists=True),
+        typer.Option(
+            help="read the payment gateway's transactions from a file (JSON or Stripe payments CSV)", exists=True
+        ),
     ] = None,
     count: Annotated[
         Path | None, typer.Option(help="counted stock to compare with: CSV of warehouse,sku,on_hand", exists=True)
@@ -51,7 +53,9 @@ def reconcile(
         settings = runtime.settings
         use_api = settings.payment_service == "stripe" and not statement and (settings.stripe_secret_key or not count)
         if days and not use_api:
-            raise typer.BadParameter("applies only to Stripe's API, without --statement", param_hint="--days")
+            raise typer.BadParameter(
+                "this option applies only to Stripe's API, without --statement", param_hint="--days"
+            )
         if use_api:
             money = _compare_provider(runtime, days, timedelta(seconds=timeout), summary_lines)
         elif count and not statement and not runtime.gateway.statement_url:

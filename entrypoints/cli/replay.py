@@ -25,9 +25,16 @@ def replay(
         bool, typer.Option("--verify", help="compare read models with the events, without rebuilding")
     ] = False,
     no_switch: Annotated[
-        bool, typer.Option("--no-switch", help="only build; continue with `projections diff` and `projections switch`")
+        bool,
+        typer.Option(
+            "--no-switch",
+            help="rebuild the projection tables without making them live; continue with `projections diff`"
+            " and `projections switch`",
+        ),
     ] = False,
-    restart: Annotated[bool, typer.Option("--restart", help="discard an earlier build instead of resuming it")] = False,
+    restart: Annotated[
+        bool, typer.Option("--restart", help="discard an earlier projection rebuild instead of resuming it")
+    ] = False,
 ) -> int:
     """Rebuild read models in shadow tables, and switch to them once they have caught up.
 

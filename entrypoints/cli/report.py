@@ -18,9 +18,12 @@ def report(
     name: Annotated[Literal["payments", "shipments", "stock"], typer.Argument(metavar="REPORT", help="which report")],
     *,
     first: Annotated[
-        str | None, typer.Option("--from", metavar="DATE", help="first day (default: the start of the --to month)")
+        str | None,
+        typer.Option("--from", metavar="DATE", help="first day of the report (default: the start of the --to month)"),
     ] = None,
-    last: Annotated[str | None, typer.Option("--to", metavar="DATE", help="last day (default: today)")] = None,
+    last: Annotated[
+        str | None, typer.Option("--to", metavar="DATE", help="last day of the report (default: today)")
+    ] = None,
     output_format: Annotated[
         Literal["table", "csv", "json", "jsonl"], typer.Option("--output", "-o", help="output format")
     ] = "table",

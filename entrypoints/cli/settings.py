@@ -131,7 +131,9 @@ def restore(cli: Cli, reason: Reason) -> None:
 def history(
     cli: Cli,
     limit: Annotated[int, typer.Option(help="maximum number of settings changes to show", min=1, max=100_000)] = 50,
-    before: Annotated[int | None, typer.Option(help="only versions below this one, for pagination", min=1)] = None,
+    before: Annotated[
+        int | None, typer.Option(help="list only settings versions below this number, for pagination", min=1)
+    ] = None,
 ) -> None:
     """List settings changes with their author, time and reason, newest first."""
     with cli.runtime() as runtime:
@@ -147,7 +149,7 @@ def diff(
         typer.Argument(metavar="[V1]", help="settings version to compare from; 0 is the startup settings", min=0),
     ] = None,
     second: Annotated[
-        int | None, typer.Argument(metavar="[V2]", help="version to compare (default: current)", min=0)
+        int | None, typer.Argument(metavar="[V2]", help="settings version to compare to (default: current)", min=0)
     ] = None,
 ) -> None:
     """Compare two versions. Without arguments, show the current overrides."""

@@ -92,7 +92,10 @@ def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
     starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
     parts = [ReceiveDelivery(delivery, items[start : start + MAX_DELIVERY_ITEMS]) for start in starts]
     if len(parts) > 1:
-        cli.echo(f"warning: booking in {len(parts)} parts, so a waiting order may ship in one parcel per part")
+        cli.echo(
+            f"warning: booking in {len(parts)} parts, so a waiting order may ship in one parcel per"
+            " part (the delivery has too many SKUs to record at once)"
+        )
     earlier = len(items)
     with cli.runtime() as runtime:
         _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
@@ -187,7 +190,10 @@ def _warn_of_unknown_warehouses(cli: Cli, runtime: "Runtime", warehouses: Iterab
     configured = [warehouse.id for warehouse in runtime.settings.warehouses]
     for warehouse in dict.fromkeys(warehouses):
         if warehouse not in configured:
-            cli.echo(f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship yet")
+            cli.echo(
+                f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship"
+                " yet; add it to the configured warehouses"
+            )
 
 
 @command(app, "show", data=True)

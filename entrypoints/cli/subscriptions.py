@@ -37,7 +37,10 @@ def delete(
     from orderwright.application.feed.subscriptions import delete_subscription
 
     if not yes:
-        raise Usage(f"without its checkpoint, {name!r} skips or repeats events if it runs again; pass --yes to confirm")
+        raise Usage(
+            "deleting a subscription deletes its position in the event log: without its checkpoint,"
+            f" {name!r} skips or repeats events if it runs again; pass --yes to confirm"
+        )
     with cli.runtime() as runtime:
         cli.log_quietly()
         delete_subscription(runtime.open_feed(), runtime.coordination.leases("cli"), name)

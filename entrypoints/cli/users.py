@@ -21,7 +21,7 @@ app = group("users", "Manage dashboard users and their roles.")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="username; recorded with every change that the user makes")]
 ROLE_HELP = (
-    "look: read-only, without personal data; operate: also personal data and actions; "
+    "dashboard role. look: read-only, without personal data; operate: also personal data and actions; "
     "administer: also bulk actions and the audit log"
 )
 RoleOption = Annotated[Role, typer.Option("--role", help=ROLE_HELP)]

@@ -157,7 +157,7 @@ class _PendingRequest:
 
     def outcome(self, deadline: float) -> Outcome:
         if not self._replied.wait(max(0.0, deadline - time.monotonic())):
-            raise OutcomeUnknown("no response from the intake; it is safe to submit the order again")
+            raise OutcomeUnknown("no response from the intake process; it is safe to submit the order again")
         try:
             return decode_outcome(self._body)
         except UndecodableMessage as error:

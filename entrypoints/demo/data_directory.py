@@ -52,7 +52,9 @@ def lock_dev_directory(directory: Path) -> Iterator[None]:
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / "dev.lock").open("ab") as dev_lock:
         if not _try_lock(dev_lock.fileno()):
-            raise Misconfigured(f"dev is already running in {directory}: stop it, or choose another --data-dir")
+            raise Misconfigured(
+                f"orderwright dev is already running in {directory}: stop it, or choose another --data-dir"
+            )
         if (directory / MARKER_FILE).exists():
             with (directory / MARKER_FILE).open("ab") as marker:
                 if not _try_lock(marker.fileno()):

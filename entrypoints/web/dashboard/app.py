@@ -104,7 +104,9 @@ class Dashboard:
             return Login(self._authenticator, self._services.users).handle(builder, name)
         route = BY_NAME[name]
         if not builder.user.role.includes(route.required_role):
-            raise Forbidden(f"This requires the {route.required_role} role. You have the {builder.user.role} role.")
+            raise Forbidden(
+                f"This page or action requires the {route.required_role} role. You have the {builder.user.role} role."
+            )
         if values.get("order_id") == ORDER_IN_QUERY:
             values = {**values, "order_id": builder.request.args.get("order", ORDER_IN_QUERY)}
         builder.form_action = builder.url(name, **values)

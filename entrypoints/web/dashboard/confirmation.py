@@ -113,7 +113,7 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
         return replace(success, message=_NOT_APPLIED[result.status], is_warning=True)
     message, summary = success.message, describe(result.effect, action)
     if result.status is Status.DUPLICATE:  # after a double click, the browser shows only this second response
-        message = "This was already submitted and was not applied again."
+        message = "This form was already submitted and was not applied again."
         summary = context.request.form.get("summary", "")
     if summary:
         message += f" Effect: {summary}."

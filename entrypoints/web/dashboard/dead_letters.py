@@ -114,7 +114,9 @@ def resolve(context: RequestContext, letter_id: int) -> ViewResult:
     reference, captured, actor = form.get("reference", "").strip(), "captured" in form, operator(context)
     if not happened:
         if (reference or captured) and "confirmed" in form:
-            raise CommandRefused("an operation without effect has no reference or capture", field="reference")
+            raise CommandRefused(
+                "an operation without effect has no reference or capture: clear both fields", field="reference"
+            )
         reference, captured = "", False
 
     def dry_run() -> Preview | Redirect:
@@ -128,7 +130,11 @@ def resolve(context: RequestContext, letter_id: int) -> ViewResult:
             outcome = manager.resolve(letter_id, happened, reference, actor, taken=captured, expect=effect)
             return replace(_redirect_or_raise(outcome), message=f"Dead letter resolved. Effect: {summary}.")
 
-        warning = "The order continues without this call." if happened else "The worker may send the request again."
+        warning = (
+            "The order continues without this call to the external service."
+            if happened
+            else "The worker may send the request again."
+        )
         return Preview(summary=summary, effect=effect, apply=apply, warning=f"{warning} This cannot be undone.")
 
     return confirm(context, f"Dead letter {letter_id}", dry_run)

@@ -89,7 +89,7 @@ def refund(context: RequestContext, order_id: str) -> ViewResult:
         if is_entered and option is not scope:
             raise CommandRefused("another option is selected: clear this input, or select its option", field=option)
     if not entered.get(scope, True):
-        raise CommandRefused("enter what to refund", field=scope)
+        raise CommandRefused("enter what to refund: an amount or a number of units", field=scope)
     reason = choice(request, "reason", RefundReason)
     command = RefundOrder(
         order_id, lines=selected or None, shipping=shipping, amount=amount, reason=reason, note=note(request)

@@ -90,7 +90,7 @@ def _midnight(context: RequestContext, name: str, days_later: int = 0) -> dateti
 def _one_of(context: RequestContext, name: str) -> str | None:
     value = context.query_param(name)
     if value is not None and value not in [str(option) for option in FILTERS[name]]:
-        raise CommandRefused(f"unknown {name} {value[:40]!a}; choose one from the list", field=name)
+        raise CommandRefused(f"unknown {name} {value[:40]!a}; choose one from the list of filter values", field=name)
     return value
 
 
