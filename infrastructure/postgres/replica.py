@@ -70,7 +70,10 @@ def _wait_for_position(connection: Connection, models: Sequence[str], at_least: 
     deadline = time.monotonic() + wait_s
     while (reached := _min_checkpoint(connection, models)) < at_least:
         if time.monotonic() > deadline:
-            raise NotCaughtUp(f"{' or '.join(models)} has reached position {reached} there, not {at_least}")
+            raise NotCaughtUp(
+                f"read model {' or '.join(models)} has processed events only up to position {reached},"
+                f" but the query needs position {at_least}; check that orderwright projector is running"
+            )
         time.sleep(POLL_INTERVAL_S)
 
 
