@@ -4,8 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands import payments as commands
-from orderwright.domain.process import attention, capture_amounts, payment_sync
+from orderwright.domain.process import attention, capture_amounts, payment_sync, steps
 from orderwright.domain.process.steps import sync
+from orderwright.domain.process.steps.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.payments.histories import generate, shrink, violation
 from tests.payments.scenario import run
@@ -109,3 +110,14 @@ def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
         caught = next((history for history in histories if violation(history).startswith(expected)), "")
     assert caught
     run(caught)
+
+
+def test_retrying_a_rejected_refund_sends_nothing_after_a_refund_at_stripe():
+    scenario = run("manual: submit; ship; stripe_refund 4800; refund 500")
+    [dead] = scenario.store.runs()
+    context = steps.Context(
+        now=scenario.store.now(), policy=scenario.shop.policy, warehouses=(), stock=steps.StockBook({})
+    )
+    result = begin_refund(scenario.view, dead.key, context)
+    assert (result.request, result.changes) == (None, ())
+    assert "settle or withdraw" in result.failed

@@ -397,3 +397,13 @@ def test_a_saved_card_that_replaces_a_preorders_checkout_waits_for_the_release_d
     assert shop.view("o1").payment.authorizations == 1
     shop.wait(days=2)
     assert shop.view("o1").payment.authorizations == 2
+
+
+@pytest.mark.parametrize("can_sync", [True, False])
+def test_a_preorders_checkout_is_verified_early_only_if_the_gateway_can_sync(shop, can_sync):
+    shop.policy = msgspec.structs.replace(shop.policy, sync_payments=can_sync)
+    shop.wait(minutes=1)  # restarts the worker with that policy
+    shop.submit(shop.paid(), not_before=shop.store.now() + timedelta(days=2))
+    assert bool(shop.view("o1").payment.authorized) == can_sync
+    assert [intent["amount_received"] for intent in shop.account.all("payment_intent")] == [0]
+    assert not shop.picking()
