@@ -37,7 +37,7 @@ def proxy_for(host: str, port: int) -> Proxy | None:
             return Proxy(host=parts.hostname, port=parts.port or 80, credentials=b64encode(login).decode())
     log.warning(
         "HTTPS_PROXY is not supported in this form; connecting directly",
-        host=host,
+        service=host,
         advice="use http://[user:password@]host:port with percent-encoded credentials, or add the host to NO_PROXY",
     )
     return None

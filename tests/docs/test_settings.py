@@ -27,6 +27,7 @@ def test_reference_lists_every_setting_with_its_default() -> None:
     assert all(getattr(defaults, name) in (None, "", (), {}) for name, default in listed.items() if not default)
 
 
+@pytest.mark.slow
 def test_live_settings_commands_succeed_and_restore_the_state(tmp_path: Path, database: str) -> None:
     with command_runner(tmp_path, database) as runner:
         runner.run('orderwright settings set sweep_s=1 rates.mail=50 --reason "set before"')

@@ -51,7 +51,7 @@ def test_dead_letter_stays_open_if_the_broker_is_unavailable(
     [
         ({"origin": "ow_dead"}, "not an Orderwright queue"),
         ({"origin": "mysql"}, "not an Orderwright queue"),
-        ({"size": 70_000}, "only 7 of its 70000 bytes were kept"),
+        ({"size": 70_000}, "only 7 of 70000 message bytes were kept"),
     ],
 )
 def test_retry_is_rejected_for_an_unknown_queue_or_truncated_body(

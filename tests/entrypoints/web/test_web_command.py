@@ -15,6 +15,8 @@ from orderwright.entrypoints.cli.registry import app
 from tests.servers.simulator import ROOT
 from tests.waiting import await_that
 
+pytestmark = pytest.mark.slow
+
 
 def web(database: str, *arguments: str, **settings: str) -> subprocess.Popen[str]:
     environment = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}

@@ -21,6 +21,8 @@ with embedded_server(pathlib.Path(sys.argv[1])):
     sys.stdin.read()
 """
 
+pytestmark = pytest.mark.slow
+
 
 @contextmanager
 def client_process(directory: Path) -> Iterator["subprocess.Popen[str]"]:

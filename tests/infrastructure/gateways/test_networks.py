@@ -128,5 +128,5 @@ def test_unsupported_proxy_url_is_logged_without_credentials(url, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", url)
     with capture_logs() as logs:
         assert proxy_for(HOST, 443) is None
-    assert [entry["host"] for entry in logs] == [HOST]
+    assert [entry["service"] for entry in logs] == [HOST]
     assert "secret" not in str(logs)
