@@ -3,6 +3,8 @@
 import re
 from pathlib import Path
 
+import pytest
+
 from orderwright.application.settings.model import PREFIX, load
 from tests.docs.command_runner import command_runner
 from tests.docs.page import Page

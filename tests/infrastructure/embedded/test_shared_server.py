@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import psycopg
+import pytest
 
 from orderwright.infrastructure.embedded.processes import find_process
 from orderwright.infrastructure.embedded.server import EmbeddedPostgres
