@@ -15,6 +15,7 @@ class Balance:
 
     - `refunded`: paid out or pending at the provider, including external refunds. `refunds_owed` are only approved.
     - `disputed`, `lost`: open and lost disputes.
+    - `kept`: received, less approved refunds, external refunds and lost disputes.
     - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
     - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back.
     """
@@ -24,6 +25,7 @@ class Balance:
     refunds_owed: int
     disputed: int
     lost: int
+    kept: int
     shipped: int
     overpaid: int
     shortfall: int
@@ -47,6 +49,7 @@ def balance(view: OrderView) -> Balance:
             d.amount.amount for d in payment.disputes.values() if d.lost is None and d.amount.currency == currency
         ),
         lost=lost,
+        kept=kept,
         shipped=shipped.amount,
         overpaid=max(0, kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))),
         shortfall=max(0, min(unapproved - payment.returned_credit(currency) + lost, shipped.amount - kept)),

@@ -46,18 +46,14 @@ def to_refund(view: OrderView, value: int) -> int:
     payment, credit = view.payment, unused_credit(view) - (value - value_paid(view).amount)
     prepaid = max(0, payment.prepaid_remainder() + min(0, credit))
     credit = max(0, credit - sum(amount.amount for amount in payment.settled.values()))
-    return max(0, min(prepaid + credit - repaid(view) - _taken_back(view), _kept(view)))
+    return max(0, min(prepaid + credit - repaid(view) - _taken_back(view), balance(view).kept))
 
 
 def _shortfall(view: OrderView, value: int) -> int:
-    return max(0, min(_taken_back(view), value - to_charge(view, value) - _kept(view)))
+    replaced = view.payment.replaced_refunds(value_paid(view).currency).total()
+    return max(0, min(_taken_back(view) - replaced, value - to_charge(view, value) - balance(view).kept))
 
 
 def _taken_back(view: OrderView) -> int:
     payment, currency = view.payment, value_paid(view).currency
     return payment.refunded_externally(currency) - payment.returned_credit(currency) + payment.taken_back(currency)
-
-
-def _kept(view: OrderView) -> int:
-    money = balance(view)
-    return money.received - money.refunded - money.refunds_owed - money.lost
