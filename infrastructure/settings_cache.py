@@ -1,4 +1,4 @@
-"""Cache the latest live settings on disk, for use while the settings store is unavailable, even after a restart.
+"""Cache the latest runtime settings on disk, for use while the settings store is unavailable, even after a restart.
 
 The processes on a host share one file per store. Writes are atomic and never replace a newer version. This also
 prevents a rollback when the store loses recent changes (a restored backup or a lagging replica). To allow such a

@@ -1,6 +1,6 @@
 """Locate `postgres` and `initdb`: from conda-forge, a wheel installed by an earlier release, or the system.
 
-Existing data determines the major version. Only a wheel's binaries are used, because its Python code, when run as
+Existing data determines the major version. The wheel's own Python code is never called, because that code, when run as
 root, adds a system user and loosens the permissions of every parent directory. A program on PATH may be a wrapper or a
 link without its `share` directory, so a candidate is accepted only if it reports its version.
 """

@@ -1,8 +1,9 @@
 """Create, cache and use per-customer encryption keys (envelope encryption).
 
 A key is committed before it encrypts anything, so a crash cannot make stored data unreadable. Keys are looked up only
-by keyed hashes of the customer ID, the order ID (for guests) or an email address. The hash key is itself a row in the
-key table. Keys are cached for at most a minute, so an erasure soon takes effect in every process.
+by keyed hashes of the customer ID, the order ID (for guests) or an email address. The secret for these hashes is itself
+a row in the key table. Keys are cached for at most a minute, so deleting a key for a GDPR erasure soon takes effect in
+every process.
 """
 
 import os
@@ -25,7 +26,7 @@ _INDEX = "index"
 
 
 class EnvelopeKeyStore:
-    """Store of per-customer keys. `unread` is the placeholder for text that cannot be decrypted. Thread-safe."""
+    """Store of per-customer keys. `placeholder` replaces text that cannot be decrypted. Thread-safe."""
 
     def __init__(self, table: KeyTable, masters: MasterKeys, *, placeholder: str = ERASED) -> None:
         self.placeholder = placeholder

@@ -1,4 +1,4 @@
-"""An empty `KeyTable` for database roles that may not read encryption keys."""
+"""An empty stand-in for the table of encryption keys, for database roles that may not read that table."""
 
 from collections.abc import Mapping, Sequence
 

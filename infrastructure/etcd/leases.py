@@ -4,7 +4,7 @@
     <prefix>/leases/<name>    a lease; its fencing token is `base` plus the key's creation revision
     <prefix>/base             initialized to the highest fencing token recorded in PostgreSQL
 
-    acquire   create the key if it is absent, then raise the fence in PostgreSQL; both must succeed
+    acquire   create the key if it is absent, then record its token in PostgreSQL; both must succeed
     renew     grant a new etcd lease and move all keys that are still owned to it in a transaction
     release   delete the key if it still has this owner's unique value
 
@@ -12,11 +12,12 @@ Keepalives are not used, because a member that believes it is the leader answers
 transactions go through Raft, so under any leader a renewed lease lasts at least its full TTL from the request.
 
 A write under an expired lease is harmless until another owner acquires it, though the local clock check rejects it
-anyway. Acquisition raises the fence, which waits for all guarded transactions; PostgreSQL then rejects the old token.
-Writes of two owners therefore never interleave, despite clock skew, pauses or partitions. If etcd loses data and issues
-a token that PostgreSQL knows is old, `base` is raised and the lease is acquired again.
+anyway. Acquisition records the new token, which waits for all transactions that use the old one; PostgreSQL then
+rejects the old token. Writes of two owners therefore never interleave, despite clock skew, pauses or partitions. If
+etcd loses data and issues a token that PostgreSQL knows is old, `base` is raised and the lease is acquired again.
 
-etcd has no liveness locks. A killed owner's lease is freed only by expiry, so every lease is safe for external effects.
+etcd cannot detect that an owner was killed, so no other process takes over before the lease expires. These leases can
+therefore also protect actions outside the database.
 """
 
 import json

@@ -1,8 +1,8 @@
 """HTTP adapters for the risk, payment, carrier, warehouse and email services.
 
-Each adapter has its own connection pool. Request bodies contain decoded IDs, as the shop knows them; the idempotency
-key is sent exactly as stored in the event that started the call. `classify` interprets the responses. Adapters never
-retry: the job queue is the only retry layer.
+Each adapter has its own connection pool. Request bodies contain the shop's original IDs, without internal encoding; the
+idempotency key is sent exactly as stored in the event that started the call. Adapters never retry: the job queue is the
+only retry layer.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,8 @@
 """Route each request to the adapter of its external service, based on the request type.
 
-After an unknown outcome, the caller requests a status lookup before the retry. Lookups apply only to payment, carrier
-and warehouse mutations. Reads are simply repeated, and the receiver deduplicates emails by key.
+If a request may or may not have taken effect, the caller looks up its status before retrying. Lookups apply only to
+payment, carrier and warehouse mutations. Reads are simply repeated, and the email service detects duplicates by
+idempotency key.
 """
 
 from collections.abc import Callable

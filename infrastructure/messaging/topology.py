@@ -5,9 +5,9 @@ A message that exceeds the broker's delivery limit (1,000, far above the applica
 exchange to the dead-letter queue, and leaves its source queue only after it has arrived.
 
 Queue arguments are immutable, so the definitions set everything but the queue type through policies. They create the
-queues in advance and one least-privilege user per role. Write permission on `amq.default` allows publishing to any
-queue. Publishers also get write permission on `ow_` queues, because from RabbitMQ 4.2.7 and 4.3.1, checking whether a
-queue exists requires some permission on it.
+queues in advance and one least-privilege user per kind of process. Write permission on `amq.default` allows publishing
+to any queue. Publishers also get write permission on Orderwright's queues (prefix `ow_`), because from RabbitMQ 4.2.7
+and 4.3.1, checking whether a queue exists requires some permission on it.
 """
 
 import base64

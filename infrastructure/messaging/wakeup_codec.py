@@ -1,4 +1,4 @@
-"""Encode and strictly decode wake-ups: broker messages that tell workers which orders may have work."""
+"""Encode and strictly decode the broker messages that tell workers which orders may have jobs ready to run."""
 
 from collections.abc import Iterable, Iterator
 from itertools import islice

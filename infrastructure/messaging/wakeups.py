@@ -1,4 +1,4 @@
-"""Publish wake-ups: broker messages that tell a step's workers which orders may have work."""
+"""Publish the broker messages that tell workers which orders may have jobs ready to run."""
 
 from collections.abc import Iterable
 

@@ -1,4 +1,4 @@
-"""LISTEN/NOTIFY notifications for appended events, which let idle relays and projectors sleep.
+"""Announces new events with LISTEN/NOTIFY, so that processes that follow the event log can sleep while idle.
 
 NOTIFY holds a server-wide lock until its transaction has been flushed to disk, which would serialize busy writers. Each
 process therefore notifies after the commit, in a transaction with nothing to flush, and at most once per

@@ -1,9 +1,9 @@
 """Fencing tokens that guard PostgreSQL writes when leases are stored in etcd. See `migrations/0008_fences.sql`.
 
-- A guarded transaction locks the fence row, so a concurrent takeover fails and is retried later.
+- A transaction that needs a lease locks the row that stores its token, so no other process can take the lease over.
 - A transaction that starts after a takeover finds a different token and raises `LeaseLost`.
-- If the owner freezes mid-transaction, the server ends its session when the lease would have expired.
-- If the lease store is wiped or restored, the fences provide the token from which it must continue.
+- If the lease owner freezes mid-transaction, the server ends its session when the lease would have expired.
+- If etcd is wiped or restored, new tokens continue from the highest one stored in PostgreSQL.
 """
 
 from datetime import timedelta

@@ -1,8 +1,8 @@
 """The job queue in PostgreSQL: claiming jobs, finding ready jobs and recovering jobs from dead workers.
 
-A lease owner is a row in `holders` that expires by the database clock. On a direct connection it also holds a liveness
-lock, which the server releases when the process dies. The jobs of a dead owner are orphans and can be reclaimed
-immediately. The job's new fencing token then rejects any late write by the former owner.
+Each worker has a row in the `holders` table that expires by the database clock. Unless it connects through a pooler,
+the worker also holds an advisory lock, which the server releases when the process dies. The jobs of a dead worker can
+be reclaimed immediately. The job's new fencing token then rejects any late write by the former worker.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -1,10 +1,10 @@
 """Leases in PostgreSQL: rows with a fencing token and an expiry time by the database clock.
 
-A lease can be taken over as soon as its owner's liveness lock is gone. An owner sends its statements over that lock's
-connection, so it can renew only while it holds the lock. The guard runs in the transaction of the protected write, on
-any connection:
+Each lease owner holds an advisory lock that PostgreSQL releases when the owner dies. Another process can then take over
+the lease immediately. An owner sends its statements over that lock's connection, so it can renew only while it holds
+the lock. A write that needs a lease checks it in the same transaction, on any connection:
 
-- A guarded transaction locks the lease row, so a concurrent takeover fails and is retried later.
+- That transaction locks the lease row, so a concurrent takeover fails and is retried later.
 - A transaction that starts after a takeover finds no row with its token and raises `LeaseLost`.
 - If the owner freezes mid-transaction, the server ends its session when the lease would have expired.
 """

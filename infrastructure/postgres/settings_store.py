@@ -3,8 +3,9 @@
 A change inserts the next version. Concurrent changes conflict on the primary key, and the second inserts nothing. A
 lookup by request ID then distinguishes a lost race from a retry.
 
-Waiters use LISTEN/NOTIFY, or poll twice a second behind a pooler. Each wait starts with a read, which makes up for a
-lost notification. Each call has exclusive use of a connection, so a wait blocks no other call.
+Processes that wait for a change use LISTEN/NOTIFY, or poll twice a second behind a pooler. Each wait starts with a
+read, which makes up for a lost notification. Each call has exclusive use of a connection, so a wait blocks no other
+call.
 """
 
 import json

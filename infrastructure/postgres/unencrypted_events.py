@@ -1,7 +1,8 @@
 """Finds events that earlier releases stored with plain-text personal data, and replaces them with encrypted ones.
 
-Only the table owner can do this, using a setting that the table's triggers check. Rebuilds of `order_summary` are
-blocked throughout, and projectors are blocked during each batch, so its customer IDs change together with the events.
+Only the table owner can do this, using a setting that the table's triggers check. The `order_summary` read model also
+holds customer IDs, which must change together with the events. This module therefore blocks rebuilds of that read model
+throughout, and blocks updates to it during each batch.
 """
 
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,8 @@
 A repeated key returns the stored response, or 409 `key_reused` if the body differs. An expired key executes again, as
 with real providers.
 
-Batching is a group commit: no response is sent before its row is on disk, but many callers share one flush. Faults are
-selected here, by key and attempt, and injected by the connection.
+Batching is a group commit: no response is sent before its row is on disk, but many callers share one flush. This module
+chooses which calls get a simulated fault, and the HTTP connection handler injects it.
 """
 
 from collections import Counter

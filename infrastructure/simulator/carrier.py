@@ -1,6 +1,7 @@
 """Fake carrier: label purchases and refunds, handovers and tracking.
 
-A handover cannot be undone. Repeating it, even with a new idempotency key, returns the original scan.
+Handing a parcel to the carrier cannot be undone. Repeating it, even with a new idempotency key, returns the original
+pickup record.
 """
 
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, LabelRefund

@@ -1,4 +1,4 @@
-"""Request schemas of the simulator. Types are strict, sizes are bounded and unknown fields are rejected.
+"""Request schemas of the fake external services. Types are strict, sizes are bounded and unknown fields are rejected.
 
 Amounts are integers in minor units with an ISO 4217 currency code, as with most gateways.
 """

@@ -1,4 +1,4 @@
-"""The context and response types of simulated operations."""
+"""The context and response types of operations in the fake external services."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,7 @@
-"""Stateless fake services that always succeed, deriving references from the idempotency key.
+"""Stateless fake services that always succeed, deriving the IDs that they return from the idempotency key.
 
 Each process can have its own instance: one can hand over a parcel whose label another bought, and a retry gets the same
-reference anywhere. For declines, limits and faults within one process, use `InProcessWorld`.
+ID in every process. For declines, limits and faults within one process, use `InProcessServices`.
 """
 
 from datetime import UTC, datetime, timedelta

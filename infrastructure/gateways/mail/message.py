@@ -1,7 +1,8 @@
 """Build MIME messages with a deterministic Message-ID, so that mail servers and clients can detect duplicates.
 
-The Message-ID contains a hash of the idempotency key. The raw key would be cut at its first colon, giving all emails of
-an order the same ID. Some relays replace the Message-ID, so the hash is also sent as `X-Order-Key`.
+The Message-ID contains a hash of the idempotency key. The key itself is unsuitable: it has a colon after the order ID,
+and an email header parser truncates a Message-ID at a colon. All emails of an order would then share one ID. Some mail
+servers replace the Message-ID, so the hash is also sent in the `X-Order-Key` header.
 """
 
 from dataclasses import dataclass

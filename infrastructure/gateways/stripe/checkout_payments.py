@@ -1,4 +1,4 @@
-"""Verify and tag Stripe payments that were already authorized or captured in the shop's checkout.
+"""Verify Stripe payments made in the shop's checkout, and link them to their orders in Stripe's metadata.
 
 A checkout payment serves as one authorization only. If the order needs another, because the first expired or did not
 cover the amount, the payment method is authorized again, provided that the checkout saved it.

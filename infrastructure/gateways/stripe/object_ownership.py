@@ -1,8 +1,8 @@
-"""Decide which Stripe objects belong to this installation, and to which of its orders.
+"""Decide which Stripe objects belong to this Orderwright installation, and to which of its orders.
 
 Several installations with the same order IDs can share a Stripe account, so idempotency keys and metadata carry the
 installation ID. Within an installation, the database decides who owns a payment: Stripe's metadata has no
-compare-and-set, so two orders could both find it untagged.
+compare-and-set, so two orders could both see the payment as unclaimed.
 """
 
 from collections.abc import Mapping

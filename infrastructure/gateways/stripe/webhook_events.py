@@ -1,7 +1,7 @@
 """Parse Stripe events, from webhooks or the event list, and find the orders that they refer to.
 
-Events arrive out of order, may be duplicated and describe past state, so they only decide whether to read a payment.
-See docs.stripe.com/webhooks and /api/events/types.
+Events arrive out of order, may be duplicated and describe past state, so Orderwright uses them only as a signal to
+fetch the payment's current state from Stripe. See docs.stripe.com/webhooks and /api/events/types.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Applies a batch of events to a read model, stopping at the first event that fails.
+"""Applies a batch of events to a projection, stopping at the first event that fails.
 
 A failed batch is rolled back to its savepoint and bisected to find the failing event. Earlier events stay applied. An
 event that is undecodable, or that the projection or table rejects, stops this projection. Transient errors (lost

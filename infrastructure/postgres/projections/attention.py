@@ -1,4 +1,4 @@
-"""The `attention` read model: the open needs-attention items of all orders."""
+"""The `attention` read model: unresolved order problems that an operator must review."""
 
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,6 +1,7 @@
-"""Compares a projection's new build with its live tables, at the same event position.
+"""Compares a projection's rebuilt tables with the tables in use, at the same event position.
 
-The build catches up to the live checkpoint inside the snapshot that the comparison uses, so the projector keeps running.
+The rebuilt tables catch up and are compared within one database snapshot, so the tables in use can keep receiving
+updates.
 """
 
 from dataclasses import dataclass

@@ -1,8 +1,8 @@
 """Reads pages of events in global order, decoding each page once for all projections at that position.
 
-If no read model needs an event's payload, only its type is read, and that type must still be known. An event that
-cannot be decoded is replaced by `Undecodable`, which stops only the projections that read its category. A
-custom projection reads only the event types that it handles.
+If no projection needs an event's payload, only its type is read, and that type must still be known. An event that
+cannot be decoded is replaced by an error marker, which stops only the projections that read that kind of event stream.
+A custom projection reads only the event types that it handles.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,17 +1,17 @@
 """Keeps the read models up to date, changing rows and checkpoints in one transaction.
 
 Each iteration reads the low-water mark (the position up to which the event log is complete). Then, for each read model,
-it verifies the leases, locks the checkpoints, applies a page of events and advances the checkpoints. Built-in models
-share one transaction, because the commit dominates the cost of a small page; savepoints isolate their failures. Models
-with rows shared between partitions go last, because those rows stay locked until commit. Each custom projection then
-gets its own transaction. A crash rolls back both rows and checkpoints.
+the projector verifies that it still holds its leases, locks the checkpoints, applies a batch of events and advances the
+checkpoints. Built-in read models share one transaction, because the commit dominates the cost of a small batch;
+savepoints isolate their failures. Read models with rows shared between partitions go last, because those rows stay
+locked until commit. Each custom read model then gets its own transaction. A crash rolls back both rows and checkpoints.
 
-The projector skips a model that a rebuild or another projector has locked. A projection that cannot apply an event
-stops before it and records the reason in its checkpoint. This process retries only after the checkpoint has been moved;
-a new process retries immediately.
+The projector skips a read model that a rebuild or another projector has locked. If an event cannot be applied to a read
+model, the projector stops updating that read model and records the reason in its checkpoint. It tries again after a
+restart, or after another process, such as a rebuild, moves the checkpoint.
 
-During repartitioning, no partition passes the barrier (the event position at which all partitions must meet). A
-projector that reaches it tries to apply the new partition count in a separate transaction.
+While the number of partitions is being changed, all partitions stop at one agreed event position. A
+projector that reaches that position tries to apply the new partition count in a separate transaction.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

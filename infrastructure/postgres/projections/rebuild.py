@@ -1,8 +1,8 @@
 """Rebuilds projections from the first event while the live tables keep serving queries.
 
-The rebuild fills shadow tables page by page, then switches to them. An interrupted rebuild resumes if the code is
-unchanged, and starts over otherwise. A concurrent rebuild of the same projection is rejected. A projection that cannot
-apply an event keeps its old tables; the others are switched.
+The rebuild fills a second set of tables in batches, then switches to them. An interrupted rebuild resumes if the
+projection's code is unchanged, and starts over otherwise. A concurrent rebuild of the same projection is rejected. A
+projection that cannot apply an event keeps its old tables; the others are switched.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Records which version of a projection's code wrote each set of its tables: `live`, `build` and `previous`."""
+"""Records which version of a projection's code wrote its current tables, its rebuilt tables and its previous tables."""
 
 import sys
 from dataclasses import asdict, dataclass, replace
