@@ -7,8 +7,10 @@ from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding, State
 from orderwright.application.ports.diagnosis import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
+from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.application.projections.unassigned import NO_PROJECTOR, RESTART_ADVICE, unassigned
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import StoreUnavailable
 
@@ -177,12 +179,15 @@ def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
         )
 
 
-def projections(statuses: Iterable[ProjectionStatus]) -> Iterator[Finding]:
-    """Check that no projection has stopped or is lagging."""
+def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]]) -> Iterator[Finding]:
+    """Check that no projection has stopped, is lagging or lacks a projector."""
+    without_projector = unassigned(statuses, leases)
     for status in statuses:
         name = f"projection {status.name}"
         if status.state == "stopped":
-            yield Finding(check=name, state="fail", why=status.reason, fix=f"orderwright replay {status.name}")
+            yield Finding(check=name, state="fail", why=status.reason, fix=_fix_for_stopped(status))
+        elif status.name in without_projector:
+            yield Finding(check=name, state="warn", why=NO_PROJECTOR, fix=RESTART_ADVICE)
         elif status.lag_s > MAX_LAG_S and status.wanted is not None:
             why = (
                 f"{status.lag_s:.0f} s behind while changing from {status.partitions} to {status.wanted} partitions "
@@ -201,6 +206,14 @@ def projections(statuses: Iterable[ProjectionStatus]) -> Iterator[Finding]:
                 state="ok",
                 why=f"at {status.position} of {status.head}{_partition_suffix(status.partitions)}",
             )
+
+
+def _fix_for_stopped(status: ProjectionStatus) -> str:
+    if status.built_in:
+        return f"orderwright replay {status.name}"
+    if status.traceback:
+        return f"fix the handler and restart the projector; see `orderwright projections status {status.name}`"
+    return f"restart the projector with version {status.version} of {status.name}"
 
 
 def _partition_suffix(partitions: int) -> str:

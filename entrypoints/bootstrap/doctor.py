@@ -45,7 +45,7 @@ def health_checks(
         etcd_epochs=lambda: etcd.epochs(runtime.coordination.epoch_status()),
         settings=lambda: live_settings.examine(runtime.live_settings, uses_etcd=settings.coordination_url is not None),
         replica=lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
-        projections=lambda: installation.projections(storage.projections().status()),
+        projections=lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
         order_rows=lambda: [
             read_models.examine(storage.store(), storage.read_models().on_primary(), storage.projections().status())
         ],

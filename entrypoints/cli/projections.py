@@ -8,7 +8,7 @@ import typer
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.replay import run_replay
+from orderwright.entrypoints.cli.replay import run_replay, warn_if_unassigned
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Projections
@@ -24,13 +24,23 @@ Name = Annotated[str, typer.Argument(help="projection name")]
 @command(app, "status", data=True)
 def status(cli: Cli, names: Names = None) -> None:
     """Show each projection's version, position and lag, and the event and traceback if it has stopped."""
+    from orderwright.application.projections.unassigned import NO_PROJECTOR, RESTART_ADVICE, unassigned
+
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         lines = projections.status(names, configured=projections.configured_names())
-    cli.rows([asdict(line) | {"lag_s": round(line.lag_s, 1)} for line in lines], COLUMNS)
+        without_projector = unassigned(lines, runtime.coordination.held)
+    rows = [asdict(line) | {"lag_s": round(line.lag_s, 1)} for line in lines]
+    for row in rows:
+        if row["name"] in without_projector and row["state"] == "running":
+            row["reason"] = NO_PROJECTOR
+            row["state"] = "no projector" if cli.output_format == "table" else "running"
+    cli.rows(rows, COLUMNS)
     for line in lines if cli.output_format == "table" else ():
         if line.version is None:
             cli.echo(f"{line.name} has no tables yet: run `orderwright replay {line.name}`")
+        if line.name in without_projector:
+            cli.echo(f"{line.name} is not being updated: {RESTART_ADVICE}")
         if line.build_version:
             cli.echo(f"{line.name}: a build of version {line.build_version} is at position {line.build_position}")
         if line.state == "stopped":
@@ -51,6 +61,10 @@ def wait(
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         reached = projections.wait(names, position, timeout_s=timeout, configured=projections.configured_names())
+        warn_if_unassigned(cli, runtime, names)
+        for line in projections.status(names, configured=projections.configured_names()):
+            if line.state == "stopped":
+                cli.echo(f"warning: {line.name} has stopped: {line.reason}")
     cli.echo(f"reached position {reached}")
 
 
@@ -75,7 +89,7 @@ def diff(
 def switch(cli: Cli, name: Name) -> int:
     """Catch up the build from `replay --no-switch` and make it live atomically. The old tables are kept."""
     with cli.runtime() as runtime:
-        return run_replay(cli, runtime.maintenance.projections(), [name], resume="required")
+        return run_replay(cli, runtime, [name], resume="required")
 
 
 @command(app, "rollback", data=True)
@@ -86,12 +100,15 @@ def rollback(cli: Cli, name: Name) -> None:
     """
     with cli.runtime() as runtime:
         result = runtime.maintenance.projections().rollback(name)
-    cli.object(asdict(result))
+    fields = asdict(result)
+    if cli.output_format == "table":
+        del fields["caught_up"]  # says whether this command had the earlier code, not whether the tables lag
+    cli.object(fields)
     if result.caught_up:
         cli.echo(f"{name} is now version {result.version}: restart any projector that runs another version")
     else:
         cli.echo(
-            f"{name} is back at position {result.position} and needs the earlier code to catch up: "
+            f"{name} is back at position {result.position} and needs the earlier code to apply later events: "
             f"run the projector with version {result.version}"
         )
 

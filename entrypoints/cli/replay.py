@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap import Projections
+    from orderwright.entrypoints.bootstrap import Projections, Runtime
 
 
 @command(app, "replay", data=True)
@@ -49,7 +49,7 @@ def replay(
             return _dry_run(cli, projections, names)
         if verify:
             return _verify(cli, projections, names)
-        return run_replay(cli, projections, names, resume="never" if restart else "if_possible", build_only=no_switch)
+        return run_replay(cli, runtime, names, resume="never" if restart else "if_possible", build_only=no_switch)
 
 
 def _dry_run(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
@@ -65,19 +65,22 @@ def _verify(cli: Cli, projections: "Projections", names: list[str] | None) -> in
     with progress("verifying read models") as show:
         differences = projections.verify(names, on_progress=show)
     rows = [asdict(difference) for difference in differences]
+    if cli.output_format == "table":
+        rows = [row | {"side": "expected"} if row["side"] == "folded" else row for row in rows]
     cli.rows(rows, ["projection", "table", "side", "row"], empty="all rows match the events")
     return FAILED if differences else 0
 
 
 def run_replay(
     cli: Cli,
-    projections: "Projections",
+    runtime: "Runtime",
     names: list[str] | None,
     *,
     resume: Literal["if_possible", "never", "required"],
     build_only: bool = False,
 ) -> int:
     """Build and switch, report each projection's outcome and next step, and return the exit code."""
+    projections = runtime.maintenance.projections()
     before = {line.name: line.version for line in projections.status()}
     with stopping() as stopper, progress("replaying events") as show:
         outcomes = projections.replay(
@@ -98,5 +101,23 @@ def run_replay(
             cli.echo(f"next: `orderwright projections diff {name}`, then `orderwright projections switch {name}`")
         elif before.get(name) not in {None, outcome.version}:
             cli.echo(f"{name} is now version {outcome.version}: restart any projector that runs another version")
+        if not outcome.reason and before.get(name) == outcome.version and name in projections.configured_names():
+            cli.echo(
+                f"warning: {name} is still version {outcome.version}. If you changed its code, a running projector "
+                "keeps the old code and writes wrong rows to the rebuilt tables: increase `version`, "
+                f"run `orderwright replay {name}` again, and restart the projector"
+            )
+    if not build_only:
+        warn_if_unassigned(cli, runtime, [outcome.name for outcome in outcomes if not outcome.reason])
     failed = [projection for projection in outcomes if projection.reason]
     return 0 if not failed else (FAILED if len(failed) == len(outcomes) else PARTIAL)
+
+
+def warn_if_unassigned(cli: Cli, runtime: "Runtime", names: list[str] | None) -> None:
+    """Warn about each named custom projection that no projector updates."""
+    from orderwright.application.projections.unassigned import NO_PROJECTOR, RESTART_ADVICE, unassigned
+
+    projections = runtime.maintenance.projections()
+    lines = projections.status(names, configured=projections.configured_names())
+    for name in unassigned(lines, runtime.coordination.held):
+        cli.echo(f"warning: {name} is not being updated, because {NO_PROJECTOR}: {RESTART_ADVICE}")

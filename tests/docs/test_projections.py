@@ -3,9 +3,11 @@
 import re
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.domain.id_encoding import encode_id
 from orderwright.infrastructure.postgres.projections import READ_MODELS, status, verify
 from tests.application.projections.histories import generate_history, store_events
 from tests.docs.command_runner import command_runner
@@ -37,6 +39,13 @@ def test_every_built_in_table_and_column_is_documented() -> None:
     for table in (table for model in READ_MODELS.values() for table in model.tables):
         (section,) = re.findall(rf"(?m)^## {table.name}\n[^#]+|^\| `{table.name}`.*", text)
         assert set(table.columns) <= set(re.findall(r"`(\w+)`", section))
+
+
+def test_the_documented_sql_function_decodes_ids(database: str) -> None:
+    with psycopg.connect(database) as connection:
+        connection.execute(*Page("docs/reference/tables.md").blocks("sql"))
+        for text in ("CUP-RED", "#1001", "Größe 5/%41+"):
+            assert connection.execute("SELECT url_decode(%s)", [encode_id(text)]).fetchone() == (text,)
 
 
 def test_the_tutorial_shows_the_example() -> None:

@@ -64,7 +64,9 @@ def _stop(envelope: EventEnvelope, error: BaseException) -> Stop:
         message = f"{type(error).__name__}: {error.diag.message_primary or 'refused'}"
     message = message[:_MAX_REASON_LENGTH].replace("\0", "").encode(errors="replace").decode()  # storable as text
     kind = "" if envelope.kind is Undecodable else f"{envelope.kind.__name__} in "
-    reason = f"{kind}{envelope.stream} version {envelope.version} (position {envelope.position}): {message}"
+    reason = (
+        f"{kind}{envelope.stream} (event {envelope.version} of the stream, position {envelope.position}): {message}"
+    )
     frames = "".join(format_tb(error.__traceback__, limit=-_MAX_FRAMES))
     traceback = frames and f"Traceback (most recent call last):\n{frames}{message}"
     return Stop(position=envelope.position, stream=envelope.stream, reason=reason, traceback=traceback)

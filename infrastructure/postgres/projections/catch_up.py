@@ -76,9 +76,11 @@ class CatchUp:
             if checkpoint.stopped_at is None or self._failed_at.get(checkpoint.name) != checkpoint.stopped_at
         ]
         if runnable and (reason := versions.mismatch(self._model, runnable[0].live_version)):
-            for checkpoint in (checkpoint for checkpoint in runnable if checkpoint.position < mark):
-                self._record_stop(checkpoint.name, checkpoint.position + 1, reason)
+            for checkpoint in runnable:
+                if checkpoint.position < mark or not self._model.built_in:
+                    self._record_stop(checkpoint.name, checkpoint.position + 1, reason)
             return reached
+        self._resume_idle(runnable, mark)
         limit = min([mark, *(checkpoint.barrier for checkpoint in runnable if checkpoint.barrier is not None)])
         groups = [list(members) for _, members in groupby(sorted(runnable, key=_sort_key), attrgetter("position"))]
         merged: list[Checkpoint] = []
@@ -95,6 +97,12 @@ class CatchUp:
         ):
             self._result.at_barrier.append(self._model.name)
         return reached
+
+    def _resume_idle(self, runnable: list[Checkpoint], mark: int) -> None:
+        """Clear a custom projection's resolved version mismatch when there is no event to apply."""
+        for checkpoint in runnable:
+            if checkpoint.stopped_at is not None and checkpoint.position >= mark and not self._model.built_in:
+                checkpoints.move(self._connection, [checkpoint.name], checkpoint.position)
 
     def _lock(self, names: list[str]) -> list[Checkpoint]:
         acquired = checkpoints.try_lock(self._connection, self._model.name, names)

@@ -35,7 +35,8 @@ def wait_for_position(
                 message = f"{line.name} is at position {line.position}, not {target}, after {timeout_s:g} s"
                 if line.state == "stopped":
                     raise CommandRefused(f"{message}; it has stopped: {line.reason}")
-                raise StoreUnavailable(f"{message}; check that a projector is running")
+                advice = "" if line.built_in else f", and restart it if it started before you registered {line.name}"
+                raise StoreUnavailable(f"{message}; check that a projector is running{advice}")
             time.sleep(_POLL_INTERVAL_S)
             lines = _status(connection, selected)
     return target

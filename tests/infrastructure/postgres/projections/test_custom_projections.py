@@ -1,12 +1,15 @@
 """Custom projections on PostgreSQL: writing, versions, diff, switch, rollback and dependent views."""
 
 from contextlib import closing
+from datetime import timedelta
 from decimal import Decimal
 
 import pytest
 
 from examples.daily_revenue import DailyRevenue
 from orderwright import CommandRefused, Misconfigured, OrderDesk, Projection, StoreUnavailable, Table, events, handles
+from orderwright.application.doctor import installation
+from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import (
     PostgresProjector,
     PostgresRebuild,
@@ -66,6 +69,32 @@ def replay(dsn, model, **options):
 
 def units(dsn, relation="receipts"):
     return dict(execute(dsn, f"SELECT sku, units FROM {relation}"))
+
+
+def finding(dsn):
+    return next(installation.projections(status(dsn, ["receipts"]), PostgresLeases(dsn).rows))
+
+
+def test_doctor_warns_until_a_projector_holds_the_lease(database):
+    install(database, Receipts())
+    assert finding(database).state == "warn"
+    leases, duration = PostgresLeases(database), timedelta(minutes=1)
+    owner = leases.register("projector", duration)
+    leases.acquire("projector:receipts", owner, duration)
+    assert finding(database).state == "ok"
+    leases.unregister(owner)
+
+
+def test_a_version_mismatch_is_reported_and_cleared_without_new_events(database):
+    receive(database, cup=1)
+    install(database, Receipts())
+    with closing(PostgresProjector(database, [Receipts()])) as projector:
+        projector.advance()
+        replay(database, ReceiptsV2())
+        projector.advance()
+    assert "restart the projector with version 2" in finding(database).fix
+    catch_up(database, models=[ReceiptsV2()])
+    assert [(line.state, line.position) for line in status(database, ["receipts"])] == [("running", 1)]
 
 
 def test_every_column_type_round_trips_and_skus_are_decoded(database):
@@ -210,7 +239,8 @@ def test_a_failing_handler_stops_only_its_projection_until_it_is_fixed(database,
     assert units(database) == {"good": 1}
     with command_runner(tmp_path, database) as shell, OrderDesk.connect() as desk:
         stderr = shell.call("projections", "status")[2]
-        assert "StockReceived in stock-MAIN+bad version 1 (position 2)" in stderr
+        assert "StockReceived in stock-MAIN+bad (event 1 of the stream, position 2)" in stderr
+        assert "fix the handler and restart the projector" in finding(database).fix
         assert 'raise ValueError("unexpected SKU")' in stderr
         assert desk.wait_for_projection("stock_levels") == 3
         with pytest.raises(CommandRefused, match="unexpected SKU"):
@@ -229,6 +259,9 @@ def test_the_setting_adds_a_projection_and_drop_removes_it(database, tmp_path):
         shell.run(f"export ORDERWRIGHT_PROJECTIONS={__name__}:Receipts\norderwright migrate up")
         assert units(shell.run("orderwright config database-url").strip()) == {}
         assert shell.json("replay", "receipts")[0]["rows"] == 1
+        assert "receipts is still version 1" in shell.call("replay", "receipts")[2]
+        for command in ("status", "wait"):
+            assert "restart the projector" in shell.call("projections", command, "receipts")[2]
         assert "still in the `projections` setting" in shell.call("projections", "drop", "receipts")[2]
         shell.run("export ORDERWRIGHT_PROJECTIONS=\norderwright projections drop receipts")
     assert [line.name for line in status(database)] == list(READ_MODELS)
