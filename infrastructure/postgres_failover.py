@@ -1,16 +1,8 @@
-"""PostgreSQL failover: connect to the current primary and detect a stale one.
+"""Connects to the current PostgreSQL primary, and rejects connections to a former primary after a failover.
 
-A DSN may list several hosts. libpq picks the first writable one (`target_session_attrs=read-write` unless overridden),
-so processes follow a promoted replica automatically. libpq trusts the status reported at login, but PgBouncer replays
-the status from its own first login, so `connect` also queries the server. The last host that responded is tried first,
-to avoid waiting for an unresponsive one on every connection.
-
-A former primary that was paused or partitioned still accepts writes, which will be lost. Every promotion starts a new
-timeline, so each process remembers the newest timeline it has seen and rejects new and existing connections to older
-ones with `StalePrimary`. Timelines are tracked per group of hosts, because a clone has the same system identifier.
-
-This protects only processes that have connected to the new primary. To protect the others, shut the old primary down
-reliably or use synchronous replication, which prevents it from committing. See docs/operations/postgres.md.
+A former primary may still accept writes, which would be lost. A process can recognize a former primary only after it
+has connected to the new one. Operators must therefore also shut the former primary down or use synchronous replication.
+See docs/operations/postgres.md.
 """
 
 import re
@@ -50,7 +42,13 @@ Host = tuple[str, str]
 
 
 class StalePrimary(psycopg.OperationalError):
-    """The server is a former primary; another server has been promoted."""
+    """The server is a former primary; another server has been promoted.
+
+    A former primary that was paused or partitioned still accepts writes, which will be lost. Every promotion starts a
+    new timeline, so each process remembers the newest timeline it has seen and rejects new and existing connections to
+    older ones with `StalePrimary`. Timelines are tracked per group of hosts, because a clone has the same system
+    identifier.
+    """
 
 
 class ReadOnly(psycopg.OperationalError):
@@ -88,7 +86,13 @@ _memory = _Memory()
 
 
 class Primary(psycopg.Connection[Any]):
-    """A connection that verifies by query that its server is writable, if the DSN requires that."""
+    """A connection that verifies by query that its server is writable, if the DSN requires that.
+
+    A DSN may list several hosts. libpq picks the first writable one (`target_session_attrs=read-write` unless
+    overridden), so processes follow a promoted replica automatically. libpq trusts the status reported at login, but
+    PgBouncer replays the status from its own first login, so `connect` also queries the server. The last host that
+    responded is tried first, to avoid waiting for an unresponsive one on every connection.
+    """
 
     @classmethod
     def connect(cls, conninfo: str = "", **options: Any) -> Self:  # noqa: ANN401 - psycopg's own

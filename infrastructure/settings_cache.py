@@ -1,8 +1,7 @@
-"""Cache the latest runtime settings on disk, for use while the settings store is unavailable, even after a restart.
+"""Cache runtime settings on disk, so that processes can start and run while PostgreSQL or etcd cannot supply them.
 
-The processes on a host share one file per store. Writes are atomic and never replace a newer version. This also
-prevents a rollback when the store loses recent changes (a restored backup or a lagging replica). To allow such a
-rollback, delete the file.
+Settings have a version number, and the cache never replaces a newer version with an older one. Restoring PostgreSQL or
+etcd from a backup therefore does not revert the settings. To allow the older settings, delete the cache file.
 """
 
 import fcntl
@@ -20,7 +19,11 @@ log = structlog.get_logger()
 
 
 class FileSettingsCache:
-    """A settings cache in a JSON file. The file and its directory are created on the first save."""
+    """A settings cache in a JSON file. The file and its directory are created on the first save.
+
+    The processes on a host share one file per settings store. Writes are atomic. Keeping the newest version also
+    protects against a lagging replica.
+    """
 
     def __init__(self, path: Path) -> None:
         self.path = path

@@ -1,8 +1,7 @@
 """An embedded PostgreSQL server, so that Orderwright runs on a machine with only Python installed.
 
-The binaries come from conda-forge or the system. This package manages the server's lifecycle itself to recover
-correctly from crashes: it adopts a server left running by a crashed process, does not mistake a zombie or a reused PID
-for the server, and never removes `postmaster.pid`, which PostgreSQL uses to protect the data.
+The binaries come from conda-forge or the operating system. This package starts and stops the server itself so that it
+can recover safely from crashes. For example, it reuses a server that a crashed Orderwright process left running.
 """
 
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries

@@ -1,8 +1,7 @@
-"""Locate `postgres` and `initdb`: from conda-forge, a wheel installed by an earlier release, or the system.
+"""Locate the `postgres` and `initdb` programs for the embedded PostgreSQL server.
 
-Existing data determines the major version. The wheel's own Python code is never called, because that code, when run as
-root, adds a system user and loosens the permissions of every parent directory. A program on PATH may be a wrapper or a
-link without its `share` directory, so a candidate is accepted only if it reports its version.
+The search covers the conda-forge download, Python packages that bundle PostgreSQL, and system directories. If a
+database already exists, the programs must match its major version.
 """
 
 import importlib.util
@@ -89,7 +88,10 @@ def system_directories() -> Iterator[Path]:
 
 
 def inspect(directory: Path) -> Binaries | None:
-    """Run `postgres --version` in a directory. Return None if the binaries are missing, broken or too old."""
+    """Run `postgres --version` in a directory. Return None if the binaries are missing, broken or too old.
+
+    The program must report its version, because one on PATH may be a wrapper or a link without its `share` directory.
+    """
     if not os.access(directory / "postgres", os.X_OK) or not os.access(directory / "initdb", os.X_OK):
         return None
     try:
@@ -105,6 +107,10 @@ def inspect(directory: Path) -> Binaries | None:
 
 
 def _wheel_directory(module: str) -> Path | None:
+    """Locate the binaries in a wheel that an earlier release installed, without importing the wheel.
+
+    When run as root, the wheel's code adds a system user and loosens the permissions of every parent directory.
+    """
     spec = importlib.util.find_spec(module)  # finds without importing
     if spec is None or spec.origin is None:
         return None

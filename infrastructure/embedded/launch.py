@@ -1,7 +1,7 @@
-"""Run `initdb` and `postgres` for the embedded server and translate their failures into errors.
+"""Run `initdb` and `postgres` for the embedded PostgreSQL server, and raise an exception if either fails.
 
-The cluster is created in a temporary directory and renamed, so a crash cannot leave a partial one. Startup is retried
-while orphaned backends of a killed server still hold its shared memory.
+This module creates the data directory under a temporary name and then renames it, so a crash cannot leave it
+incomplete. It retries startup while child processes of a killed server still hold that server's shared memory.
 """
 
 import os

@@ -2,8 +2,8 @@
 
     line 1 PID   2 data directory   3 start time   4 port   5 socket directory   6 address   7 shared memory   8 status
 
-The file survives a crash, so it is trusted only if the PID runs `postgres` with this data directory as an argument.
-It is never removed here, because PostgreSQL uses line 7 to detect orphaned backends.
+The file survives a crash, so this module trusts it only if the PID belongs to a `postgres` process for the same data
+directory. This module never deletes the file, because PostgreSQL needs it to detect processes left over from a crash.
 """
 
 import os

@@ -1,6 +1,5 @@
-"""etcd backend for runtime settings and leases in multi-host deployments.
+"""Stores runtime settings and leases (locks that expire unless renewed) in etcd, for multi-host deployments.
 
-`settings_store` and `leases` implement the application ports on top of `client`. The client calls the JSON gateway of
-the v3 API, which every member provides, using urllib3 (the `etcd` extra). This package is imported only if
-`coordination_url` is set.
+This package calls etcd's v3 JSON API with urllib3, which `orderwright[etcd]` installs. Orderwright imports the package
+only if the `coordination_url` setting is set.
 """

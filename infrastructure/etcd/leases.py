@@ -1,23 +1,7 @@
-"""Leases stored in etcd, with fencing tokens (epochs) enforced by PostgreSQL.
+"""Leases (locks that expire unless renewed) stored in etcd.
 
-    <prefix>/holders/<id>     a lease owner; exists while the owner keeps renewing
-    <prefix>/leases/<name>    a lease; its fencing token is `base` plus the key's creation revision
-    <prefix>/base             initialized to the highest fencing token recorded in PostgreSQL
-
-    acquire   create the key if it is absent, then record its token in PostgreSQL; both must succeed
-    renew     grant a new etcd lease and move all keys that are still owned to it in a transaction
-    release   delete the key if it still has this owner's unique value
-
-Keepalives are not used, because a member that believes it is the leader answers them without a quorum. Grants and
-transactions go through Raft, so under any leader a renewed lease lasts at least its full TTL from the request.
-
-A write under an expired lease is harmless until another owner acquires it, though the local clock check rejects it
-anyway. Acquisition records the new token, which waits for all transactions that use the old one; PostgreSQL then
-rejects the old token. Writes of two owners therefore never interleave, despite clock skew, pauses or partitions. If
-etcd loses data and issues a token that PostgreSQL knows is old, `base` is raised and the lease is acquired again.
-
-etcd cannot detect that an owner was killed, so no other process takes over before the lease expires. These leases can
-therefore also protect actions outside the database.
+A process that acquires a lease gets a fencing token: a number higher than that of any previous owner. The process
+records the token in PostgreSQL, which from then on rejects writes that carry an older token.
 """
 
 import json
@@ -81,7 +65,19 @@ class _Owner:
 
 
 class EtcdLeases:
-    """etcd implementation of `LeaseTable`. Thread-safe."""
+    """etcd implementation of `LeaseTable`. Thread-safe.
+
+        <prefix>/holders/<id>     a lease owner; exists while the owner keeps renewing
+        <prefix>/leases/<name>    a lease; its fencing token is `base` plus the key's creation revision
+        <prefix>/base             initialized to the highest fencing token recorded in PostgreSQL
+
+        acquire   create the key if it is absent, then record its token in PostgreSQL; both must succeed
+        renew     grant a new etcd lease and move all keys that are still owned to it in a transaction
+        release   delete the key if it still has this owner's unique value
+
+    etcd cannot detect that an owner was killed, so no other process takes over before the lease expires. These leases
+    can therefore also protect actions outside the database.
+    """
 
     def __init__(self, client: Etcd, fences: Fences, *, clock: Callable[[], float] = boot_clock) -> None:
         self._client = client
@@ -125,7 +121,12 @@ class EtcdLeases:
         return grant if self._raise_fence(grant, owned) else None
 
     def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
-        """Renew an owner's leases. Return their fencing tokens, or None if the owner's registration has expired."""
+        """Renew an owner's leases. Return their fencing tokens, or None if the owner's registration has expired.
+
+        This method does not use etcd keepalives, because a member that believes it is the leader answers them without a
+        quorum. Creating an etcd lease and moving keys to it both need a quorum, so a renewed lease lasts at least its
+        full TTL from the request, even if the leader changes.
+        """
         owner = self._owners.get(holder.id)
         if owner is None:
             return None
@@ -146,7 +147,10 @@ class EtcdLeases:
         return owner is not None and self._clock() < owner.key.until
 
     def guard(self, transaction: Connection, grant: Grant) -> None:
-        """Verify the lease inside an open PostgreSQL transaction. Raises `LeaseLost`."""
+        """Verify the lease inside an open PostgreSQL transaction. Raises `LeaseLost`.
+
+        The local expiry check is only a precaution: a late write is harmless until another owner acquires the lease.
+        """
         key = self._grants.get(grant)
         if key is None or grant.holder not in self._owners or self._clock() >= key.until:
             raise LeaseLost(grant.name, grant.epoch)
@@ -191,7 +195,12 @@ class EtcdLeases:
         return _write_revision(result, key, value)
 
     def _raise_fence(self, grant: Grant, key: _OwnedKey) -> bool:
-        """Record the fencing token in PostgreSQL. If that fails, release the lease and return False."""
+        """Record the fencing token in PostgreSQL. If that fails, release the lease and return False.
+
+        Recording waits for all transactions that use the old token, and PostgreSQL rejects that token afterwards.
+        Writes of two owners therefore never interleave, despite clock skew, pauses or network partitions. If etcd lost
+        data and issued an old token, this method raises `base` so that the next attempt can succeed.
+        """
         self._grants[grant] = key
         try:
             raised = self._fences.raise_to(grant.name, grant.epoch)

@@ -1,15 +1,7 @@
-"""Store live settings (those that can change at runtime) in etcd.
+"""Store runtime settings (those that can change without a restart) in etcd.
 
-    <prefix>/settings/current               the current version, with author, reason and time
-    <prefix>/settings/changes/<number>      every version
-    <prefix>/settings/requests/<request>    the version created by each request
-
-One compare-and-swap transaction on `current` writes all three keys. The loser of a race changes nothing, and a repeated
-request returns its original result. A watch only triggers a new linearizable read, so a lagging member can delay an
-update by `WATCH_TIMEOUT_S` but cannot return stale settings.
-
-Processes never go back to an older version, even if the cluster is wiped or restored from a backup. `restore`
-republishes a host's cached settings with a version far above any that a process may have seen.
+Every change creates a numbered version that records its author, reason and time. If two changes race, only one
+succeeds.
 """
 
 import json
@@ -30,7 +22,19 @@ INITIAL = Change(version=0, values={}, who="", why="", at=datetime.min.replace(t
 
 
 class EtcdSettings:
-    """etcd implementation of `SettingsStore`. Thread-safe."""
+    """etcd implementation of `SettingsStore`. Thread-safe.
+
+        <prefix>/settings/current               the current version, with author, reason and time
+        <prefix>/settings/changes/<number>      every version
+        <prefix>/settings/requests/<request>    the version created by each request
+
+    One compare-and-swap transaction on `current` writes all three keys. The loser of a race changes nothing, and a
+    repeated request returns its original result. A watch only triggers a new linearizable read, so a lagging member can
+    delay an update by `WATCH_TIMEOUT_S` but cannot return stale settings.
+
+    Processes never go back to an older version, even if the cluster is wiped or restored from a backup. `restore`
+    republishes a host's cached settings with a version far above any that a process may have seen.
+    """
 
     def __init__(self, client: Etcd) -> None:
         self._client = client

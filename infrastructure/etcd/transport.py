@@ -1,13 +1,7 @@
-"""HTTP transport for etcd, with failover between members, authentication and deadlines.
+"""Send HTTP requests to an etcd cluster, with authentication and timeouts.
 
-    connection refused or reset, or no leader      try the next member; back off briefly after trying all
-    a member hangs                                 try the next member after `ATTEMPT_TIMEOUT_S`
-    no member responds before the deadline         raise `StoreUnavailable` with each member's error
-    no valid certificate, or rejected credentials  raise `Misconfigured`
-    etcd rejects the request                       raise `Refused` with the status code
-
-A request whose response is lost is sent again, so all requests must be safe to repeat: reads, lease grants (an unused
-lease expires), and conditional transactions whose failure branch reads the current state.
+If one etcd server fails or does not respond, the transport sends the request to the next. Every request must therefore
+be safe to repeat.
 """
 
 import json
@@ -67,7 +61,17 @@ class _StaleToken(Exception):
 
 
 class Transport:
-    """Send requests to each member in turn, starting with the last one that responded. Thread-safe."""
+    """Send requests to each member in turn, starting with the last one that responded. Thread-safe.
+
+        connection refused or reset, or no leader      try the next member; back off briefly after trying all
+        a member hangs                                 try the next member after `ATTEMPT_TIMEOUT_S`
+        no member responds before the deadline         raise `StoreUnavailable` with each member's error
+        no valid certificate, or rejected credentials  raise `Misconfigured`
+        etcd rejects the request                       raise `Refused` with the status code
+
+    A request whose response is lost is sent again, so all requests must be safe to repeat: reads, lease grants (an
+    unused lease expires), and conditional transactions whose failure branch reads the current state.
+    """
 
     def __init__(self, access: EtcdConfig) -> None:
         self._access = access

@@ -1,6 +1,6 @@
 """Stores which alerts have been emailed to operators, as one JSON document.
 
-Only the alert worker that currently holds the lease can write it.
+Only one process at a time can write the document: the one that holds the lease (an expiring lock) for sending alerts.
 """
 
 from collections.abc import Callable

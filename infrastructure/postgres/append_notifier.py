@@ -1,11 +1,7 @@
 """Announces new events with LISTEN/NOTIFY, so that processes that follow the event log can sleep while idle.
 
-NOTIFY holds a server-wide lock until its transaction has been flushed to disk, which would serialize busy writers. Each
-process therefore notifies after the commit, in a transaction with nothing to flush, and at most once per
-`NOTIFY_INTERVAL_S`. Listeners keep polling for longer than that interval, so they also find events appended in between.
-
-A notification is lost if its sender or connection dies, so listeners sleep only briefly. Behind a connection pooler,
-where LISTEN does not work, they always poll.
+Notifications can be lost, so listening processes also poll for new events. Behind a connection pooler, where LISTEN
+does not work, they rely on polling alone.
 """
 
 import threading
@@ -30,7 +26,13 @@ _CALL_TIMEOUT_S = 5.0
 
 
 class AppendNotifier:
-    """Sends rate-limited append notifications. Shared by all threads of a process."""
+    """Sends rate-limited append notifications. Shared by all threads of a process.
+
+    NOTIFY holds a server-wide lock until its transaction has been flushed to disk, which would serialize busy writers.
+    Each process therefore notifies after the commit, in a transaction with nothing to flush, and at most once per
+    `NOTIFY_INTERVAL_S`. Listeners keep polling for longer than that interval, so they also find events appended in
+    between.
+    """
 
     def __init__(self) -> None:
         self._notified_at = float("-inf")
@@ -48,7 +50,10 @@ class AppendNotifier:
 
 
 class PostgresAppendListener:
-    """Implements `AppendListener` with a dedicated thread and connection. `dsn` should bypass any pooler."""
+    """Implements `AppendListener` with a dedicated thread and connection. `dsn` should bypass any pooler.
+
+    A notification is lost if its sender or connection dies, so listeners sleep only briefly.
+    """
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn

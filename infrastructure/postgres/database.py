@@ -1,15 +1,6 @@
-"""PostgreSQL connections and pooling, with timeouts and translation of psycopg errors.
+"""Opens and pools PostgreSQL connections, sets their timeouts and translates psycopg errors into Orderwright errors.
 
-Sessions have statement, lock and idle-in-transaction timeouts, and sockets have TCP timeouts. Neither detects a frozen
-server whose kernel still responds, so a watchdog also limits each use of a connection. A health check costs a round
-trip, so the pool checks a connection only if it has been idle or has unexpected data, such as a shutdown notice.
-
-Behind a transaction-mode pooler such as PgBouncer, session state (settings, prepared statements, session locks, LISTEN)
-is lost or leaks to other clients. Such a pooler reports a made-up backend PID at login. If that PID differs from
-`pg_backend_pid()`, the connection uses no session state and `is_pooled` returns True. A URL option overrides this
-(see `session_pid`).
-
-See `infrastructure.postgres_failover` for how the primary is chosen among several servers.
+The connections also work through an external connection pooler such as PgBouncer.
 """
 
 import os
@@ -106,6 +97,11 @@ def configure_session(connection: Connection, session: Mapping[str, str], *, gre
     """Apply the session settings that the DSN does not set itself, unless the connection goes through a pooler.
 
     If a DSN is passed, also verify that the server is still its primary, and raise an error if it is stale.
+
+    Behind a transaction-mode pooler such as PgBouncer, session state (settings, prepared statements, session locks,
+    LISTEN) is lost or leaks to other clients. Such a pooler reports a made-up backend PID at login. If that PID differs
+    from `pg_backend_pid()`, the connection uses no session state and `is_pooled` returns True. A URL option overrides
+    this (see `session_pid`).
     """
     dsn_options = str(connection.info.get_parameters().get("options", "")).replace("-", "_")
     settings = {name: value for name, value in {**_SESSION, **session}.items() if f"{name}=" not in dsn_options}
@@ -202,7 +198,10 @@ class Database:
 
 @contextmanager
 def with_timeout(connection: Connection, seconds: float) -> Iterator[None]:
-    """Abort the connection if the block takes longer than `seconds`."""
+    """Abort the connection if the block takes longer than `seconds`.
+
+    Server-side and TCP timeouts are not enough: neither detects a frozen server whose kernel still responds.
+    """
     with watchdog.limit(connection.fileno(), seconds):
         yield
 
@@ -236,6 +235,11 @@ def _close_if_read_only(connection: Connection) -> Iterator[None]:
 
 
 def _check(connection: Connection) -> None:
+    """Reject a broken connection, or one to a former primary, before the pool hands it out.
+
+    A test query costs a round trip, so it runs only if the connection has been idle or has unexpected data, such as a
+    shutdown notice.
+    """
     postgres_failover.reject_stale_primary(connection)  # also closes it, or the pool would reuse it
     used_at = connection.__dict__.get("used_at", 0.0)
     if time.monotonic() - used_at > _IDLE_CHECK_S or _has_unread_data(connection):

@@ -1,11 +1,7 @@
-"""Dead-letter storage in PostgreSQL.
+"""Stores dead letters (failed jobs and rejected broker messages) in PostgreSQL.
 
-The SQL function `change_work` stores failed jobs in the transaction that fails them. The dead-letter consumer stores
-rejected messages. A message can contain anyone's personal data, so its body and headers are encrypted with a key of its
-own. Plain-text rows from earlier releases remain readable.
-
-Filters are built from fixed SQL fragments, with values passed as parameters. List queries never read the bodies, which
-PostgreSQL stores out of line.
+A message can contain any customer's personal data, so each message is encrypted with its own key. Messages that earlier
+releases stored unencrypted remain readable.
 """
 
 from base64 import b64decode, b64encode
@@ -67,7 +63,14 @@ class PlainNote(NamedTuple):
 
 
 class PostgresDeadLetters:
-    """Implements `DeadLetterStore`. Without a key store nothing is encrypted, which is suitable only for test data."""
+    """Implements `DeadLetterStore`. Without a key store nothing is encrypted, which is suitable only for test data.
+
+    The SQL function `change_work` stores a failed job in the transaction that marks it as failed. The dead-letter
+    consumer stores rejected messages. Encryption covers both the body and the headers.
+
+    Filters are built from fixed SQL fragments, with values passed as parameters. List queries never read the bodies,
+    which PostgreSQL stores out of line.
+    """
 
     def __init__(self, store: PostgresStore, key_store: EnvelopeKeyStore | None = None) -> None:
         self._store = store

@@ -1,9 +1,7 @@
-"""Fencing tokens that guard PostgreSQL writes when leases are stored in etcd. See `migrations/0008_fences.sql`.
+"""Prevents a process from writing to PostgreSQL after it has lost its etcd lease (an expiring lock).
 
-- A transaction that needs a lease locks the row that stores its token, so no other process can take the lease over.
-- A transaction that starts after a takeover finds a different token and raises `LeaseLost`.
-- If the lease owner freezes mid-transaction, the server ends its session when the lease would have expired.
-- If etcd is wiped or restored, new tokens continue from the highest one stored in PostgreSQL.
+Each new owner of a lease stores a higher number, the fencing token, in PostgreSQL. A transaction that presents an older
+token fails.
 """
 
 from datetime import timedelta
@@ -17,7 +15,15 @@ _SQL = load("fences")
 
 
 class Fences:
-    """The fences of one database. Connects per call, because calls are rare."""
+    """The fences of one database. Connects per call, because calls are rare.
+
+    - A transaction that needs a lease locks the row that stores its token, so no other process can take the lease over.
+    - A transaction that starts after a takeover finds a different token and raises `LeaseLost`.
+    - If the lease owner freezes mid-transaction, the server ends its session when the lease would have expired.
+    - If etcd is wiped or restored, new tokens continue from the highest one stored in PostgreSQL.
+
+    See `migrations/0008_fences.sql`.
+    """
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn

@@ -1,15 +1,7 @@
-"""Grants least-privilege access to existing PostgreSQL roles, one for each kind of process.
+"""Grants each PostgreSQL role only the privileges that the Orderwright processes using that role need.
 
-- owner: runs migrations and read model rebuilds only.
-- writer: intake, workers, relay, dead-letter consumer and operator commands. Can append events but not change or delete
-  them.
-- projector: writes read models and checkpoints, and reads only what else it needs.
-- reader: reads everything except customer keys and login data, for lists and exports.
-- keys: accesses customer keys only. Without this role, the writer has that access.
-- broker: accesses only the `pgmq://` queues (schema pgmq).
-
-An administrator must create the roles, because that takes server-wide privileges that an application should not have.
-Privileges are listed per table, and a test checks that the list is complete. Unlisted privileges are revoked.
+This module lists the privileges per table and revokes all others. An administrator must create the roles first, because
+creating roles requires server-wide privileges that an application should not have.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -92,6 +84,16 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
 
     `dsn` connects as the table owner. `names` maps kinds from `ROLES` to PostgreSQL role names. Returns the SQL
     statements that an administrator still has to run. Raises `Misconfigured` if a role is missing or is a superuser.
+
+    The kinds of role are:
+
+    - owner: runs migrations and read model rebuilds only.
+    - writer: intake, workers, relay, dead-letter consumer and operator commands. Can append events but not change or
+      delete them.
+    - projector: writes read models and checkpoints, and reads only what else it needs.
+    - reader: reads everything except customer keys and login data, for lists and exports.
+    - keys: accesses customer keys only. Without this role, the writer has that access.
+    - broker: accesses only the `pgmq://` queues (schema pgmq).
     """
     with translate_errors(), connect(dsn) as connection:
         _validate_roles(connection, names)

@@ -1,4 +1,4 @@
-"""Read-only health queries on the database and job queue, for `orderwright doctor` and the auditor."""
+"""Read-only queries that check the health of the database and the job queue, for example for `orderwright doctor`."""
 
 from collections.abc import Iterable
 from typing import Any

@@ -1,8 +1,6 @@
 """The job queue in PostgreSQL: claiming jobs, finding ready jobs and recovering jobs from dead workers.
 
-Each worker has a row in the `holders` table that expires by the database clock. Unless it connects through a pooler,
-the worker also holds an advisory lock, which the server releases when the process dies. The jobs of a dead worker can
-be reclaimed immediately. The job's new fencing token then rejects any late write by the former worker.
+Once another worker has taken over a job, the database rejects any late write by the previous worker.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -21,7 +19,12 @@ WAKEUP_INTERVAL = timedelta(seconds=10)  # how long a wake-up postpones the next
 
 
 class PostgresJobQueue:
-    """The part of `PostgresStore` that implements `JobQueue`."""
+    """The part of `PostgresStore` that implements `JobQueue`.
+
+    Each worker has a row in the `holders` table that expires by the database clock. Unless it connects through a
+    pooler, the worker also holds an advisory lock, which the server releases when the process dies. The jobs of a dead
+    worker can be reclaimed immediately. The job's new fencing token then rejects any late write by the former worker.
+    """
 
     def __init__(self, database: Database, note_time: Callable[[datetime], None], *, direct: str) -> None:
         self._database = database

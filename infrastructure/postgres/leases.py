@@ -1,12 +1,7 @@
-"""Leases in PostgreSQL: rows with a fencing token and an expiry time by the database clock.
+"""Leases (locks that expire unless renewed) stored as PostgreSQL rows.
 
-Each lease owner holds an advisory lock that PostgreSQL releases when the owner dies. Another process can then take over
-the lease immediately. An owner sends its statements over that lock's connection, so it can renew only while it holds
-the lock. A write that needs a lease checks it in the same transaction, on any connection:
-
-- That transaction locks the lease row, so a concurrent takeover fails and is retried later.
-- A transaction that starts after a takeover finds no row with its token and raises `LeaseLost`.
-- If the owner freezes mid-transaction, the server ends its session when the lease would have expired.
+A transaction that requires a lease checks the lease's row, so a process that has lost the lease cannot write. Expiry
+times use the database clock.
 """
 
 from collections.abc import Sequence
@@ -25,7 +20,16 @@ _JOB_QUEUE_SQL = load("job_queue")
 
 
 class PostgresLeases:
-    """Implements `LeaseStore`. Thread-safe. Liveness locks require a DSN that bypasses any pooler."""
+    """Implements `LeaseStore`. Thread-safe. Liveness locks require a DSN that bypasses any pooler.
+
+    Each lease owner holds an advisory lock that PostgreSQL releases when the owner dies. Another process can then take
+    over the lease immediately. An owner sends its statements over that lock's connection, so it can renew only while it
+    holds the lock. A write that needs a lease checks it in the same transaction, on any connection:
+
+    - That transaction locks the lease row, so a concurrent takeover fails and is retried later.
+    - A transaction that starts after a takeover finds no row with its token and raises `LeaseLost`.
+    - If the owner freezes mid-transaction, the server ends its session when the lease would have expired.
+    """
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn

@@ -1,16 +1,7 @@
-"""Detects dead processes with a session advisory lock that PostgreSQL releases when the session ends.
+"""Detects dead worker processes, so that other workers can take over their jobs quickly.
 
-Every process that claims jobs or acquires leases has a row in `holders` and renews it three times per lease period. On
-a direct connection it also holds the advisory lock (7302, its ID). Other processes may take over once the lock
-disappears from `pg_locks`:
-
-- If the process is killed or closes the connection, the lock is released within milliseconds.
-- If it freezes, `idle_session_timeout` ends the session after one lease period. TCP keepalives would not, because the
-  kernel still responds.
-- If the network fails, the server either detects it or applies the same timeout.
-
-Behind a pooler there is no session to hold the lock. The row then has `has_beacon = false`, and other processes wait
-for it to expire.
+Each process holds a PostgreSQL advisory lock, which the server releases when the process's connection ends. A process
+that connects through a connection pooler cannot hold such a lock. It counts as dead once its heartbeat expires.
 """
 
 import select
@@ -33,7 +24,20 @@ _SQL = load("job_queue")
 
 
 class LivenessLock:
-    """A lease owner's registration, advisory lock and dedicated connection. Thread-safe."""
+    """A lease owner's registration, advisory lock and dedicated connection. Thread-safe.
+
+    Every process that claims jobs or acquires leases has a row in `holders` and renews it three times per lease period.
+    On a direct connection it also holds the advisory lock (7302, its ID). Other processes may take over once the lock
+    disappears from `pg_locks`:
+
+    - If the process is killed or closes the connection, the lock is released within milliseconds.
+    - If it freezes, `idle_session_timeout` ends the session after one lease period. TCP keepalives would not, because
+      the kernel still responds.
+    - If the network fails, the server either detects it or applies the same timeout.
+
+    Behind a pooler there is no session to hold the lock. The row then has `has_beacon = false`, and other processes
+    wait for it to expire.
+    """
 
     def __init__(self, dsn: str, name: str, lease: timedelta) -> None:
         self._timeout_s = lease.total_seconds() / 2

@@ -1,12 +1,6 @@
-"""Applies schema migrations, safely under concurrent runners, crashes and long-running readers.
+"""Applies schema migrations to the PostgreSQL database.
 
-A session advisory lock on a direct connection covers the whole run. Applied migrations are read under that lock, so a
-second runner finds nothing to do. Each file is applied and recorded in one transaction. Other queries queue behind a
-waiting ALTER TABLE, so a migration waits only 300 ms for a table lock, then rolls back and retries.
-
-The runner fails if an applied file was edited, if the database is newer than the code, or if a pending file is numbered
-below an applied one. It reinstalls PGMQ if that is missing, since wiping the broker loses no orders. Row 0 of
-`orderwright_migrations` records the PGMQ version; its third-party SQL has no checksum.
+An advisory lock lets only one process migrate at a time. After a crash, it is safe to run the migrations again.
 """
 
 import time
@@ -101,7 +95,16 @@ def up(
     lock_wait_s: float = 60.0,
     retry_for_s: float = 60.0,
 ) -> list[str]:
-    """Apply the pending migrations and return their names."""
+    """Apply the pending migrations and return their names.
+
+    A session advisory lock on a direct connection covers the whole run. Applied migrations are read under that lock, so
+    a second runner finds nothing to do. Each file is applied and recorded in one transaction. Other queries queue
+    behind a waiting ALTER TABLE, so a migration waits only 300 ms for a table lock, then rolls back and retries.
+
+    The runner fails if an applied file was edited, if the database is newer than the code, or if a pending file is
+    numbered below an applied one. It reinstalls PGMQ if that is missing, since wiping the broker loses no orders. Row 0
+    of `orderwright_migrations` records the PGMQ version; its third-party SQL has no checksum.
+    """
     migrations = read_migrations(folder)
     with connect(dsn) as connection, migration_lock(connection, timeout_s=lock_wait_s):
         connection.execute(CREATE_MIGRATIONS_TABLE)

@@ -1,8 +1,8 @@
-"""The migration runner's connection, and the advisory lock that allows only one runner at a time.
+"""Provides the PostgreSQL advisory lock that lets only one process apply schema migrations at a time.
 
-The lock and the migrations share one session, so a killed runner releases the lock and a frozen one loses both. The
-timeout error names the lock's holder. Session locks do not work behind a transaction-mode pooler, so the runner
-requires a direct connection.
+The process holds the lock and runs the migrations on the same connection, so it cannot keep migrating after it has lost
+the lock. It must connect directly to PostgreSQL, because the lock does not work through a transaction-mode connection
+pooler.
 """
 
 import os

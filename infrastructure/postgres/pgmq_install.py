@@ -1,7 +1,7 @@
-"""Installs PGMQ, which provides the `pgmq://` queues, as plain SQL. Needs no extension or superuser.
+"""Installs PGMQ, a message queue inside PostgreSQL, from an SQL script. Needs no extension or superuser.
 
-The SQL comes from the `pgmq` package, at the version that kombu pins. It cannot upgrade, so it runs only if there is no
-`pgmq` schema. An existing installation is left unchanged and its version is recorded.
+The script comes from the `pgmq` Python package, at the version that kombu requires. The script cannot upgrade an
+existing installation. If PGMQ is already installed, Orderwright therefore only records its version.
 """
 
 from typing import Any

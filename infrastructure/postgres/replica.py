@@ -1,12 +1,7 @@
 """Checks whether a streaming replica is fresh enough to serve read model queries.
 
-Both checks run on the replica and need no special privileges:
-
-- Lag is zero if the WAL receiver is running and all received WAL is replayed; otherwise it is the age of the last
-  replayed commit. A dead connection can go unnoticed for up to `wal_receiver_timeout`.
-- For read-your-writes consistency, the replica's checkpoints must have reached the position of the caller's write.
-
-Lag, outages and recovery conflicts all raise `StoreUnavailable`, so the caller can fall back to the primary.
+If the replica is unreachable or too far behind, the check raises `StoreUnavailable`, so that the caller can query the
+primary instead.
 """
 
 import time
@@ -46,7 +41,16 @@ def state(dsn: str) -> ReplicaState:
 
 
 def require(dsn: str, *, lag_s: float, models: Sequence[str], at_least: int, wait_s: float) -> None:
-    """Wait until the replica's read models are fresh enough. Raises `NotCaughtUp` or `StoreUnavailable`."""
+    """Wait until the replica's read models are fresh enough. Raises `NotCaughtUp` or `StoreUnavailable`.
+
+    Two checks run on the replica and need no special privileges:
+
+    - Lag is zero if the WAL receiver is running and all received WAL is replayed; otherwise it is the age of the last
+      replayed commit. A dead connection can go unnoticed for up to `wal_receiver_timeout`.
+    - For read-your-writes consistency, the replica's checkpoints must have reached the position of the caller's write.
+
+    Lag, outages and recovery conflicts all raise `StoreUnavailable`, so the caller can fall back to the primary.
+    """
     with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
         status = _state(connection)
         if status.lag_s is None or status.lag_s > lag_s:

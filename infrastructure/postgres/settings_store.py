@@ -1,11 +1,6 @@
-"""Runtime settings in PostgreSQL, stored as one row per version.
+"""Stores runtime settings (those that can change without a restart) in PostgreSQL.
 
-A change inserts the next version. Concurrent changes conflict on the primary key, and the second inserts nothing. A
-lookup by request ID then distinguishes a lost race from a retry.
-
-Processes that wait for a change use LISTEN/NOTIFY, or poll twice a second behind a pooler. Each wait starts with a
-read, which makes up for a lost notification. Each call has exclusive use of a connection, so a wait blocks no other
-call.
+Every change inserts a row with the next version number. If two changes race, only one succeeds.
 """
 
 import json
@@ -35,7 +30,15 @@ _SQL = load("settings")
 
 
 class PostgresSettings:
-    """Implements `SettingsStore`. Connects on first use. `dsn` should bypass any pooler."""
+    """Implements `SettingsStore`. Connects on first use. `dsn` should bypass any pooler.
+
+    A change inserts the next version. Concurrent changes conflict on the primary key, and the second inserts nothing. A
+    lookup by request ID then distinguishes a lost race from a retry.
+
+    Processes that wait for a change use LISTEN/NOTIFY, or poll twice a second behind a pooler. Each wait starts with a
+    read, which makes up for a lost notification. Each call has exclusive use of a connection, so a wait blocks no other
+    call.
+    """
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn

@@ -1,8 +1,6 @@
 """Finds events that earlier releases stored with plain-text personal data, and replaces them with encrypted ones.
 
-Only the table owner can do this, using a setting that the table's triggers check. The `order_summary` read model also
-holds customer IDs, which must change together with the events. This module therefore blocks rebuilds of that read model
-throughout, and blocks updates to it during each batch.
+Only the PostgreSQL role that owns the `events` table can replace events.
 """
 
 from collections.abc import Mapping, Sequence
@@ -32,6 +30,10 @@ class UnencryptedEvents:
     """A single-threaded context manager with a dedicated session.
 
     Entering it raises `Misconfigured` unless the role owns the tables, and `CommandRefused` during a rebuild.
+
+    The table's triggers allow the update because of a setting that this class enables. The customer IDs in the
+    `order_summary` read model must change together with the events. This class therefore blocks rebuilds of that read
+    model while it is open, and blocks updates to the read model during each batch.
     """
 
     def __init__(self, dsn: str) -> None:

@@ -1,9 +1,7 @@
 """Computes the low-water mark: the event position at or below which no new event can appear.
 
-Writers hold a shared advisory lock from before they allocate a position until they commit. The reader records the
-highest visible position H, then the set C of lock holders. Every transaction that can still commit a position <= H is
-in C, so H is final once all of C have finished. This needs no timeout and is unaffected by unrelated transactions or
-gaps from rollbacks. The mark is kept in memory and requires the primary, because a standby does not show the locks.
+Transactions can commit out of order, so event 11 may become visible before event 10. A process that reads the event log
+only up to the low-water mark never skips an event.
 """
 
 from collections.abc import Set as AbstractSet
@@ -12,7 +10,14 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class LowWaterMark:
-    """Tracks the mark from repeated observations of the head position and lock holders. Does no I/O."""
+    """Tracks the mark from repeated observations of the head position and lock holders. Does no I/O.
+
+    Writers hold a shared advisory lock from before they allocate a position until they commit. The reader records the
+    highest visible position H, then the set C of lock holders. Every transaction that can still commit a position <= H
+    is in C, so H is final once all of C have finished. This needs no timeout and is unaffected by unrelated
+    transactions or gaps from rollbacks. The mark is kept in memory and requires the primary, because a standby does not
+    show the locks.
+    """
 
     safe: int = 0
     _pending: tuple[int, frozenset[str]] | None = None

@@ -1,7 +1,6 @@
-"""Read models in PostgreSQL: tables, projector, rebuild, verification and queries.
+"""Stores, updates, rebuilds, verifies and queries the read models in PostgreSQL.
 
-The pure projection logic is in `application.projections`. This package loads the rows that a batch affects, saves the
-changes and advances the checkpoint in the same transaction.
+The functions that compute rows from events are in `application.projections`. This package loads and saves those rows.
 """
 
 from orderwright.application.projections.read_models import Difference, ProjectionStatus

@@ -1,8 +1,7 @@
 """Applies the next batch of events to the read model partitions that this process owns.
 
-Partitions that have reached the same event position are updated from one read. Partitions that are behind, such as
-those taken over from a crashed process, go first. They stop when they reach the others, so that all can share later
-reads.
+One read of the event log serves all partitions that have reached the same event. The process updates lagging partitions
+first, and only until they reach the others, so that all partitions can share later reads.
 """
 
 from collections.abc import Iterable, Mapping, MutableMapping

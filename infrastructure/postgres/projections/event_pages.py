@@ -1,9 +1,4 @@
-"""Reads pages of events in global order, decoding each page once for all projections at that position.
-
-If no projection needs an event's payload, only its type is read, and that type must still be known. An event that
-cannot be decoded is replaced by an error marker, which stops only the projections that read that kind of event stream.
-A custom projection reads only the event types that it handles.
-"""
+"""Reads the event log in batches for projections, decoding each batch once for all projections that need it."""
 
 from collections.abc import Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -44,7 +39,12 @@ class PartitionFilter:
 
 
 class EventPageReader:
-    """Reads pages of events and caches the last one."""
+    """Reads pages of events and caches the last one.
+
+    If no projection needs an event's payload, only its type is read, and that type must still be known. An event that
+    cannot be decoded is replaced by an error marker, which stops only the projections that read that kind of event
+    stream. A custom projection reads only the event types that it handles.
+    """
 
     def __init__(self, *, size: int, models: Iterable[Projection]) -> None:
         read_models = list(models)

@@ -1,7 +1,7 @@
 """Builds the SQL for filtered order lists, choosing an index for each combination of filters.
 
-The planner knows how many orders have a status, but not that all of them may be old. This module therefore picks the
-index of the most selective filter and applies the other filters to its rows. See `queries/order_list.sql`.
+PostgreSQL's query planner can choose a slow index, because it does not know that all orders with a given status may be
+old. This module therefore picks the index of the most selective filter itself. See `queries/order_list.sql`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

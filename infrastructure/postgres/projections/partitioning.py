@@ -1,7 +1,7 @@
-"""Changes the number of partitions of read models, whether or not projectors are running.
+"""Changes the number of partitions into which a read model is split for parallel updates.
 
-The change is immediate if all partitions are at the same position. Otherwise it is recorded as a request, and the
-projectors apply it once they have aligned their partitions.
+The change is immediate if all partitions have processed the event log up to the same event. Otherwise this module
+stores the requested number. The processes that update the read model apply it once all partitions reach the same event.
 """
 
 from collections.abc import Iterable

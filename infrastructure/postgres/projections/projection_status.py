@@ -1,4 +1,4 @@
-"""Reports each projection's position, lag, partition count and state, and waits for a position."""
+"""Reports the progress and state of each projection, and lets callers wait until one has processed a given event."""
 
 import time
 from collections.abc import Iterable

@@ -1,17 +1,7 @@
-"""Keeps the read models up to date, changing rows and checkpoints in one transaction.
+"""Keeps the read models in PostgreSQL up to date by applying new events in batches.
 
-Each iteration reads the low-water mark (the position up to which the event log is complete). Then, for each read model,
-the projector verifies that it still holds its leases, locks the checkpoints, applies a batch of events and advances the
-checkpoints. Built-in read models share one transaction, because the commit dominates the cost of a small batch;
-savepoints isolate their failures. Read models with rows shared between partitions go last, because those rows stay
-locked until commit. Each custom read model then gets its own transaction. A crash rolls back both rows and checkpoints.
-
-The projector skips a read model that a rebuild or another projector has locked. If an event cannot be applied to a read
-model, the projector stops updating that read model and records the reason in its checkpoint. It tries again after a
-restart, or after another process, such as a rebuild, moves the checkpoint.
-
-While the number of partitions is being changed, all partitions stop at one agreed event position. A
-projector that reaches that position tries to apply the new partition count in a separate transaction.
+A checkpoint records the last event applied to a read model. The projector saves the changed rows and the checkpoint in
+one transaction, so a crash never causes it to skip an event or apply one twice.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -39,7 +29,15 @@ Guard = Callable[[Any, Grant], None]
 
 
 class PostgresProjector:
-    """A single-threaded projector that reconnects after `StoreUnavailable`. `guard` verifies its leases."""
+    """A single-threaded projector that reconnects after `StoreUnavailable`. `guard` verifies its leases.
+
+    The projector skips a read model that a rebuild or another projector has locked. If an event cannot be applied to a
+    read model, the projector stops updating that read model and records the reason in its checkpoint. It tries again
+    after a restart, or after another process, such as a rebuild, moves the checkpoint.
+
+    While the number of partitions is being changed, all partitions stop at one agreed event position. A projector that
+    reaches that position tries to apply the new partition count in a separate transaction.
+    """
 
     def __init__(
         self,
@@ -114,6 +112,11 @@ class PostgresProjector:
         return self._connection
 
     def _advance_all(self, connection: Connection, held: Mapping[str, Grant] | None, result: AdvanceResult) -> None:
+        """Apply one batch of events, up to the low-water mark (the position up to which the event log is complete).
+
+        Built-in read models share one transaction, because the commit dominates the cost of a small batch. Savepoints
+        isolate their failures. Each custom read model then gets its own transaction.
+        """
         mark, head = self._observe(connection)
         result.held_back = mark < head
         owned = self._owned_checkpoints(connection, held)
@@ -163,7 +166,10 @@ class PostgresProjector:
         return self._names
 
     def _group_by_model(self, names: Sequence[str]) -> list[tuple[Projection, list[str]]]:
-        """Group checkpoint names by read model. Partitioned models with shared rows come last."""
+        """Group checkpoint names by read model. Partitioned models with shared rows come last.
+
+        Rows that several partitions share stay locked until commit, so updating them last shortens the lock.
+        """
         groups = [(model, [n for n in names if checkpoints.model_of(n) == model.name]) for model in self._models]
         return sorted(
             (pair for pair in groups if pair[1]), key=lambda pair: pair[0].has_shared_rows and pair[1] != [pair[0].name]

@@ -1,7 +1,8 @@
-"""Shadow tables: a second set of a projection's tables, for replays, rollbacks and verification.
+"""Shadow tables: a second set of a projection's tables, used to rebuild, roll back or verify the projection.
 
-They have the same names as the live tables and come first on the search path, so the same projection code writes to
-either. Each transaction checks the name resolution before writing, to protect the live tables.
+Shadow tables have the same names as the tables in use but are in another schema. PostgreSQL's `search_path` selects the
+schema, so the same code can write to either set. Before each write, this module checks that the names resolve to the
+shadow tables.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,6 @@
-"""Makes a projection's rebuilt or previous tables live.
+"""Replaces a projection's tables with rebuilt ones, or restores the tables that were in use before a rebuild.
 
-One transaction locks the projection, catches up to its checkpoint, and replaces the tables, the version and the
-checkpoint, so readers never see a partial table. All partitions advance to the highest checkpoint. Checkpoints move
-backward only in a rollback to a version whose code this process does not have.
+The replacement happens in one transaction, so queries never see a partly filled table.
 """
 
 import time
@@ -110,6 +108,11 @@ def _require_running(shadow: ShadowTables) -> None:
 
 
 def _switch(connection: Connection, shadow: ShadowTables, new: versions.Version, pages: EventPageReader | None) -> None:
+    """Lock the projection, update the shadow tables to its checkpoint, and replace tables, version and checkpoints.
+
+    All partitions advance to the highest checkpoint. Checkpoints move backward only in a rollback to a version whose
+    code this process does not have.
+    """
     name = shadow.model.name
     connection.execute("SET LOCAL lock_timeout = '500ms'")
     connection.execute(_SQL["wait_for"], {"name": name})

@@ -1,9 +1,4 @@
-"""Creates and replaces projection tables, preserving readers' views and privileges. Callers open the transaction.
-
-A table without dependent objects is replaced by moving tables between schemas, which is instant. Views, policies and
-triggers would follow the old table, and only their owners can redefine them. A table that has any therefore stays in
-place and receives the new rows.
-"""
+"""Creates and replaces projection tables, preserving the views and privileges that database users defined on them."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -37,6 +32,13 @@ def translate_ddl_errors() -> Iterator[None]:
 
 
 class TableDdl:
+    """Creates, replaces and drops projection tables. Callers open the transaction.
+
+    A table without dependent objects is replaced by moving tables between schemas, which is instant. Views, policies
+    and triggers would follow the old table, and only their owners can redefine them. A table that has any therefore
+    stays in place and receives the new rows.
+    """
+
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self.live_schema: str = connection.execute(_SQL["live_schema"]).fetchall()[0][0]

@@ -1,10 +1,7 @@
-"""Verifies read models by replaying their events up to the checkpoint and comparing every row.
+"""Verifies read models by replaying events into temporary tables and comparing the result with the stored rows.
 
-The replay fills temporary tables while the projector keeps running. The final pages and the comparison use one
-snapshot, so both sides are at the same position and nothing is blocked. If partitions are at different positions, the
-replay goes to the lowest one and then advances each partition separately.
-
-The transactions are read-only, so PostgreSQL allows writes to temporary tables only.
+Verification does not block updates to the read models. It cannot change them, because it replays events in read-only
+transactions, in which PostgreSQL allows writes to temporary tables only.
 """
 
 from collections.abc import Callable, Iterable
@@ -61,6 +58,11 @@ def _verify(
     on_progress: Callable[[int, int], object],
     limit: int,
 ) -> list[Difference]:
+    """Replay events up to the read model's checkpoints and return the rows that differ.
+
+    The last batches and the comparison share one snapshot, so both sets of tables reflect the same events. If
+    partitions are at different positions, the replay goes to the lowest and then advances each partition separately.
+    """
     target = min(checkpoints.positions(connection, shadow.model.name))
     while shadow.fill(pages, up_to=target):
         on_progress(shadow.position, target)
