@@ -1,7 +1,7 @@
 """Decrypt personal data just before it is sent to an external service, so the domain never sees plaintext.
 
-A service may echo personal data ("no such street: ..."). Responses and errors are stored in events, jobs and dead
-letters, so that data is redacted from them here.
+A service may repeat personal data in a response or error ("no such street: ..."). This module redacts that data,
+because Orderwright stores responses and errors in its database.
 """
 
 import re

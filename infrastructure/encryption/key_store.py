@@ -1,9 +1,7 @@
 """Create, cache and use per-customer encryption keys (envelope encryption).
 
-A key is committed before it encrypts anything, so a crash cannot make stored data unreadable. Keys are looked up only
-by keyed hashes of the customer ID, the order ID (for guests) or an email address. The secret for these hashes is itself
-a row in the key table. Keys are cached for at most a minute, so deleting a key for a GDPR erasure soon takes effect in
-every process.
+A new key is saved in the database before its first use, so a crash cannot leave encrypted data without its key. Each
+process caches keys for at most a minute, so a key that is deleted for a GDPR erasure soon stops working everywhere.
 """
 
 import os
@@ -26,7 +24,11 @@ _INDEX = "index"
 
 
 class EnvelopeKeyStore:
-    """Store of per-customer keys. `placeholder` replaces text that cannot be decrypted. Thread-safe."""
+    """Store of per-customer keys. `placeholder` replaces text that cannot be decrypted. Thread-safe.
+
+    The store finds a customer's key by a keyed hash of the customer ID, the order ID (for guests) or an email address.
+    The secret for these hashes is itself a row in the key table.
+    """
 
     def __init__(self, table: KeyTable, masters: MasterKeys, *, placeholder: str = ERASED) -> None:
         self.placeholder = placeholder

@@ -1,7 +1,8 @@
-"""Master keys, which encrypt (wrap) the per-customer keys so that the key table alone is useless.
+"""Master keys, which encrypt the per-customer keys so that a copy of the database cannot reveal those keys.
 
-A master key is any string of at least 32 characters; generate one with `orderwright customers master-key`. During
-rotation, the first key encrypts and the others only decrypt, until `orderwright customers rewrap` has finished.
+A master key is any string of at least 32 characters; `orderwright customers master-key` generates one. To rotate it,
+configure the new master key first in the list, followed by the old ones, which then only decrypt. Keep the old ones
+until `orderwright customers rewrap` has re-encrypted every customer's key.
 """
 
 import os

@@ -1,6 +1,7 @@
-"""Built-in adapters that call no external service: disabled email, rule-based risk checks and manual labels.
+"""Built-in adapters that call no external service.
 
-With manual labels, a parcel is identified by its fulfillment ID until an operator enters the tracking number.
+They are an email adapter that sends nothing, a rule-based fraud check, and a carrier adapter for shops whose staff buy
+shipping labels by hand.
 """
 
 from collections.abc import Collection
@@ -64,7 +65,10 @@ class RiskRules:
 
 
 class ManualLabelCarrier:
-    """Carrier adapter for shops whose warehouse staff buy shipping labels manually."""
+    """Carrier adapter for shops whose warehouse staff buy shipping labels manually.
+
+    A parcel is identified by its fulfillment ID until an operator enters the tracking number.
+    """
 
     def buy_label(self, request: BuyLabel) -> LabelBought:
         """Return a free placeholder label named after the fulfillment."""

@@ -1,8 +1,8 @@
-"""Detect and mask card numbers in service responses, so that they never reach events or error messages.
+"""Mask payment card numbers in responses from external services, to keep them out of events and error messages.
 
-Responses contain many long identifiers. To avoid false positives, a number must not be part of an alphanumeric word
-(such as a hexadecimal reference), and must be unbroken or written in short groups (unlike a UUID). Masking may also
-cover adjacent numbers, which is harmless in an error message.
+Responses also contain long IDs that resemble card numbers. Detection therefore ignores digits inside an alphanumeric
+word, and digits that are split into long groups, as in a UUID. Masking may also hide a number next to the card number,
+which is harmless in an error message.
 """
 
 import re

@@ -1,11 +1,11 @@
 """Minimal HTTP/1.1 client connection with a total deadline for each request.
 
-Retrying a payment safely requires knowing whether the request may have been sent. HTTP libraries obscure this: they
-reconnect, follow redirects, decompress, and raise the same error in both cases. Here `connect` sends no request bytes
-and `exchange` sends all of them. While a call waits, other greenlets can run (`application.support.greenlets`).
+To retry a payment safely, the caller must know whether the failed request may have been sent. Common HTTP libraries
+reconnect automatically and raise the same error whether or not they sent it. This client has two separate steps:
+`connect` sends no part of the request, and `exchange` sends it and reads the response.
 
-Responses are parsed strictly by llhttp (through httptools), with size limits on headers and body. Redirects and
-compression are not supported. A call uses about half the CPU time of urllib3.
+The client parses responses strictly with httptools and limits their size. It supports neither redirects nor
+compression, and uses about half the CPU time of urllib3. Other greenlets can run while it waits for the network.
 """
 
 import re

@@ -1,7 +1,7 @@
 """Bounded HTTP connection pool whose errors show whether a request may have taken effect.
 
-    Unavailable      nothing was sent: pool exhausted, or a DNS, connection, TLS or timeout error before sending
-    OutcomeUnknown   the request may have taken effect: any failure once sending has started
+The pool raises `Unavailable` if it sent nothing, for example because no connection was free or the DNS lookup failed.
+After sending has started, any failure raises `OutcomeUnknown`, because the service may have executed the request.
 
 Each service has its own pool, so a slow service cannot exhaust the connections of another.
 """

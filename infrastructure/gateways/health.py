@@ -1,4 +1,4 @@
-"""Health check for HTTP services: reachability, authentication, and test or live mode."""
+"""Check that an external HTTP service is reachable and accepts our credentials, and whether it is in test mode."""
 
 from collections.abc import Mapping
 from contextlib import closing

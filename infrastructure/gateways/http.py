@@ -1,8 +1,8 @@
-"""HTTP adapters for the risk, payment, carrier, warehouse and email services.
+"""HTTP adapters for the fraud risk, payment, carrier, warehouse and email services.
 
-Each adapter has its own connection pool. Request bodies contain the shop's original IDs, without internal encoding; the
-idempotency key is sent exactly as stored in the event that started the call. Adapters never retry: the job queue is the
-only retry layer.
+Each adapter has its own connection pool. Request bodies contain IDs exactly as the shop submitted them, and idempotency
+keys are sent exactly as stored in the event log. An adapter never retries a failed request, because the job queue
+schedules all retries.
 """
 
 from collections.abc import Callable

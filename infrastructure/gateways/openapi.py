@@ -1,4 +1,4 @@
-"""Generate the OpenAPI 3.1 document for external services from the client's operation table and models."""
+"""Generate the OpenAPI 3.1 document for the HTTP API that Orderwright expects external services to implement."""
 
 from collections.abc import Mapping, Sequence
 from importlib.metadata import version

@@ -1,4 +1,7 @@
-"""Operations of the HTTP protocol for external services, shared by the client and the OpenAPI generator."""
+"""The HTTP endpoints that Orderwright calls on external services, such as the payment gateway and carrier.
+
+The HTTP client and the OpenAPI generator both use these definitions.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Request bodies of the HTTP protocol for external services, as published in the OpenAPI document.
+"""The JSON request bodies that Orderwright sends to external services, such as the payment gateway and carrier.
 
 Do not reorder fields: a retry must be byte-identical to the original request, even after an upgrade.
 """

@@ -1,15 +1,7 @@
-"""Map HTTP responses to results or errors. Only a fully valid response counts as a result.
+"""Convert an external service's HTTP response to a validated result or an exception.
 
-200, 402   valid JSON of the expected type    the result (402 carries rejections)
-           anything else                      OutcomeUnknown
-429                                           RateLimited, honoring Retry-After if present
-503        with Retry-After                   RateLimited
-401, 403, 407                                 Transient: the credentials are at fault, not the order
-400, 422                                      Poison: the request is invalid
-409                                           Incident: conflict on the idempotency key or the resource
-other 4xx  with a valid error body            Poison
-           without one                        OutcomeUnknown: the response may come from a proxy
-others     408, 5xx, redirects, unexpected    OutcomeUnknown
+The exception type tells the worker what to do next, such as retry later or move the job to the dead-letter queue. A
+malformed response never counts as a rejection, because the service may have executed the request.
 """
 
 from datetime import UTC, datetime
@@ -29,7 +21,17 @@ MAX_RETRY_AFTER_S = 86_400.0
 
 
 def parse(response: HttpResponse, expected: TypeAdapter[M]) -> M:
-    """Return the validated body, or raise the error listed in the module docstring."""
+    """Return the validated body of a 200 (success) or 402 (rejection) response.
+
+    Raises:
+        RateLimited: The service asks for fewer requests: 429, or 503 with Retry-After.
+        Transient: The credentials are at fault, not the order, so the worker retries: 401, 403 or 407.
+        Incident: An operator must investigate a conflict on the idempotency key or the resource (409), or a card
+            number in the body.
+        Poison: The request is invalid, so the job goes to the dead-letter queue: 400, 422, or another 4xx (except
+            408) with a valid error body. Without that body, the response may come from a proxy.
+        OutcomeUnknown: The service may have executed the request: any other status, or an invalid result body.
+    """
     if response.status not in {200, 402}:
         _raise_for_status(response)
     if not is_json(response):

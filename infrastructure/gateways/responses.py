@@ -1,7 +1,7 @@
-"""Pydantic models for the response bodies of the HTTP protocol for external services.
+"""Pydantic models for the JSON responses of external services, such as the payment gateway and carrier.
 
-Validation is strict, unknown fields are ignored, and unions are discriminated by `result`. A response that fails
-validation leaves the outcome of the request unknown.
+Validation is strict about types but ignores unknown fields. The response's `result` field selects the model. If a
+response fails validation, Orderwright assumes that the service may still have executed the request.
 """
 
 from datetime import timedelta

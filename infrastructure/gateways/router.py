@@ -1,8 +1,8 @@
 """Route each request to the adapter of its external service, based on the request type.
 
-If a request may or may not have taken effect, the caller looks up its status before retrying. Lookups apply only to
-payment, carrier and warehouse mutations. Reads are simply repeated, and the email service detects duplicates by
-idempotency key.
+After a failure such as a timeout, the caller can ask the payment gateway, carrier or warehouse whether a request took
+effect before retrying it. Read-only requests need no such check. Neither do emails, because the email service detects
+duplicates by idempotency key.
 """
 
 from collections.abc import Callable

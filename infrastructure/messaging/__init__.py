@@ -1,5 +1,5 @@
 """Message broker adapters for RabbitMQ, PGMQ and in-memory queues, built on kombu and selected by URL.
 
-`broker.connect(settings)` returns a factory for publishers, which send confirmed batches, and consumers, which each run
-in a thread. Both use a `BrokerConnection`, whose subclasses handle the differences between kombu's transports.
+`broker.connect(settings)` returns a factory for publishers and consumers. A publisher sends messages in batches and
+waits for the broker to confirm them. Each consumer receives messages in its own thread.
 """

@@ -1,8 +1,8 @@
 """RabbitMQ connection with quorum queues, mandatory publishing and batched publisher confirms.
 
-py-amqp's `confirm_publish` costs one round trip per message and accepts any acknowledgement as the awaited one. This
-module sends a whole batch and then waits for every delivery tag. After a timeout the connection must be discarded,
-because late confirms for old tags may still arrive.
+This module sends a whole batch and then waits until RabbitMQ has confirmed every message. It avoids py-amqp's
+`confirm_publish` option, which costs one round trip per message and does not check which message was confirmed. After a
+timeout, the caller must discard the connection, because confirmations for the failed batch may still arrive.
 """
 
 import select

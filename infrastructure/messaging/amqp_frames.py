@@ -1,8 +1,8 @@
-"""Protect py-amqp from malformed content headers and oversized message bodies.
+"""Protect the RabbitMQ client (py-amqp) from malformed message headers and oversized message bodies.
 
-A malformed header would close the connection and be redelivered forever, so its properties are stripped. An oversized
-body is truncated, so rejecting a 32 MB message does not use 64 MB of memory. The last byte is withheld until the whole
-body has arrived, so py-amqp completes the message at the correct frame.
+A header that py-amqp cannot parse would close the connection each time RabbitMQ redelivers the message. This module
+removes the message properties from such a header. It also truncates oversized bodies as they arrive, to limit memory
+use.
 """
 
 import amqp
@@ -16,7 +16,11 @@ _SIZE = slice(4, 12)
 
 
 class BodyTruncator:
-    """Truncate one oversized body as its frames arrive."""
+    """Truncate one oversized body as its frames arrive.
+
+    Without truncation, rejecting a 32 MB message would use 64 MB of memory. The truncator withholds the last byte until
+    the final frame arrives, so that py-amqp does not treat the message as complete too early.
+    """
 
     def __init__(self, size: int) -> None:
         self._capacity = MAX_BODY_BYTES - 1

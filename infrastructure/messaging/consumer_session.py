@@ -1,11 +1,8 @@
-"""Dispatch and acknowledge messages on one consumer connection, isolating suspected poison messages.
+"""Pass messages from one broker connection to their handler, and acknowledge them.
 
-Delivery tags are valid only on their own connection, so acknowledgements made after the session ends are discarded.
-
-A message that was delivered several times without acknowledgement may be crashing its consumers. A session starts with
-a prefetch of 1 per queue and raises it only after receiving a normal message. When a suspect arrives, the session
-pauses, finishes the messages in flight, and dispatches the suspect alone. A crash then neither interrupts other
-messages nor raises their delivery counts.
+A message that the broker has delivered several times without an acknowledgement may be crashing its consumers. The
+consumer finishes the messages in progress and then handles that message alone, so that another crash does not affect
+other messages.
 """
 
 import logging
@@ -42,7 +39,13 @@ class Handlers:
 
 
 class Session:
-    """Consumer state for one connection. All methods except `_settle_later` run in the consumer thread."""
+    """Consumer state for one connection. All methods except `_settle_later` run in the consumer thread.
+
+    A suspect is a message that was delivered more than `SUSPECT_AFTER` times. The session prefetches one message per
+    queue until it receives one that is not a suspect, so that a crash does not raise other messages' delivery counts.
+
+    Delivery tags are valid only on their own connection, so acknowledgements made after the session ends are discarded.
+    """
 
     def __init__(self, connection: BrokerConnection, waker: Waker, handlers: Handlers) -> None:
         self.connection = connection

@@ -1,4 +1,4 @@
-"""Move rejected messages to the broker's dead-letter queue, where the dead-letter consumer picks them up."""
+"""Move messages that a consumer has rejected to the broker's dead-letter queue."""
 
 import hashlib
 import uuid

@@ -1,7 +1,7 @@
 """Choose the order in which to try RabbitMQ nodes: shuffled, with recently failed nodes last.
 
-Shuffling spreads clients across the cluster. Failures are shared within the process, because an unresponsive node would
-otherwise cost every connection a full timeout.
+Shuffling spreads clients across the cluster. All connections in a process share one record of failed nodes, so that
+they do not each wait for the same unresponsive node to time out.
 """
 
 from collections.abc import Sequence

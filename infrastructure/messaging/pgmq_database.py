@@ -1,10 +1,7 @@
-"""The PostgreSQL connection used by the PGMQ transport. It belongs to one thread, and every call has a deadline.
+"""The database connection for PGMQ, a message queue stored in PostgreSQL.
 
-kombu would open a threaded pool and a second LISTEN connection, from a DSN that it rebuilds without quoting or TLS
-options. The PGMQ client accepts any pool object, so it is given a single connection made from the original DSN.
-
-A connection pooler is detected when the backend PID differs from the one reported at login. Session state (settings,
-LISTEN, locks) is then avoided, and queues are polled every second instead.
+Each connection belongs to one thread, and every call has a timeout. Behind a connection pooler such as PgBouncer,
+LISTEN/NOTIFY is unreliable, so consumers poll their queues every second instead.
 """
 
 import contextlib
@@ -43,7 +40,14 @@ defaults = {
 
 
 class SingleConnectionPool:
-    """A single connection with the pool interface that the PGMQ client expects."""
+    """A single connection with the pool interface that the PGMQ client expects.
+
+    It uses the configured DSN. kombu would rebuild that DSN without quoting or TLS options, and would open a threaded
+    pool and a second connection for LISTEN.
+
+    `is_pooled` is true behind a connection pooler, where the backend PID differs from the one reported at login.
+    Callers must then avoid session state: settings, LISTEN and locks.
+    """
 
     def __init__(self, settings: BrokerSettings, *, consuming: bool) -> None:
         self._settings = settings

@@ -1,7 +1,8 @@
-"""Check RabbitMQ's nodes, queues and dead-lettering over AMQP, since the management port should be closed.
+"""Check the health of RabbitMQ's nodes and the configuration of its queues.
 
-AMQP cannot read a queue's arguments. However, redeclaring the queue with the expected arguments either does nothing or
-fails with the name of the one that differs. Quorum queue leaders cannot be inspected this way.
+The checks use only AMQP, because RabbitMQ's management API port should be closed. AMQP cannot read a queue's arguments,
+so this module declares the queue again with the expected arguments. If one differs, RabbitMQ returns an error that
+names it. The checks cannot tell which node is a quorum queue's leader.
 """
 
 import re

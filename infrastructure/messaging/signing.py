@@ -2,12 +2,9 @@
 
 The key file has one `id secret` pair per line; `#` starts a comment. The first key signs, and all keys verify.
 
-The signature covers the body, queue, content type, IDs, reply address and `ow-...` headers. Fields are length-prefixed
-to make the encoding unambiguous. Other headers are excluded because the broker adds some in transit. Replayed messages
-are accepted, since all handlers are idempotent.
-
-To rotate a key, append the new one on all hosts, then move it to the top on all hosts, then remove the old one. The
-file is checked for changes once per second. If it is unreadable, the previous keys stay in use.
+To rotate a key, first append the new key to the file on every host. Then move it to the top of every file, and finally
+remove the old key. Each process checks the file for changes once per second, and keeps its current keys if the file is
+unreadable.
 """
 
 import hmac
@@ -142,6 +139,11 @@ def _properties(message: Inbound | Outbound) -> tuple[str | None, ...]:
 
 
 def _signing_input(queue: str, body: bytes, properties: tuple[str | None, ...], headers: Mapping[str, object]) -> bytes:
+    """Return the bytes to sign: the body, queue, content type, IDs, reply address and Orderwright's `ow-` headers.
+
+    Length prefixes make the encoding unambiguous. Other headers are excluded because the broker adds some in transit.
+    The signature does not prevent replays, which are harmless because all message handlers are idempotent.
+    """
     parts = [queue, *properties]
     for name in sorted(name for name in headers if name.startswith(HEADER_PREFIX) and name != SIGNATURE):
         parts += [name, _canonical_json(headers[name])]

@@ -1,13 +1,7 @@
-"""RabbitMQ topology: queue arguments, and importable definitions of queues, policies and users.
+"""Define the RabbitMQ queues, policies and users that Orderwright needs.
 
-All queues are quorum queues, so a confirmed message is on a majority of nodes. A full queue rejects new messages.
-A message that exceeds the broker's delivery limit (1,000, far above the application's) is routed through the default
-exchange to the dead-letter queue, and leaves its source queue only after it has arrived.
-
-Queue arguments are immutable, so the definitions set everything but the queue type through policies. They create the
-queues in advance and one least-privilege user per kind of process. Write permission on `amq.default` allows publishing
-to any queue. Publishers also get write permission on Orderwright's queues (prefix `ow_`), because from RabbitMQ 4.2.7
-and 4.3.1, checking whether a queue exists requires some permission on it.
+All queues are quorum queues, so RabbitMQ confirms a message only after a majority of the queue's replicas have stored
+it. An operator can load the generated definitions with `rabbitmqctl import_definitions`.
 """
 
 import base64
@@ -63,7 +57,12 @@ def with_group_size(arguments: Arguments, size: int | None) -> Arguments:
 
 
 def role_permissions(settings: BrokerSettings, work: Sequence[str], intake: str) -> Mapping[str, Permissions]:
-    """Return the permissions of each role. `work` lists the step queues."""
+    """Return the minimum permissions for each kind of process. `work` lists the queues that workers read.
+
+    Write permission on `amq.default` allows publishing to any queue. Publishers also get write permission on
+    Orderwright's queues (prefix `ow_`), because from RabbitMQ 4.2.7 and 4.3.1, checking whether a queue exists requires
+    some permission on it.
+    """
     all_queues = [*work, intake, settings.dead_queue]
     return {
         "setup": Permissions(configure="^ow_", write=SEND, read="^ow_"),
@@ -79,7 +78,10 @@ def role_permissions(settings: BrokerSettings, work: Sequence[str], intake: str)
 def definitions(
     settings: BrokerSettings, work: Sequence[str], intake: str, *, vhost: str, passwords: Mapping[str, str]
 ) -> Definitions:
-    """Build input for `rabbitmqctl import_definitions`. Only roles in `passwords` get a user and permissions."""
+    """Build input for `rabbitmqctl import_definitions`. Only roles in `passwords` get a user and permissions.
+
+    Queue arguments cannot be changed later, so the definitions use policies wherever RabbitMQ allows them.
+    """
     granted = [
         (role, permissions)
         for role, permissions in role_permissions(settings, work, intake).items()
@@ -121,6 +123,11 @@ def password_hash(password: str, salt: bytes | None = None) -> str:
 
 
 def _policy(settings: BrokerSettings, *, dead: bool) -> Arguments:
+    """Return the limits of a queue. A full queue rejects new messages.
+
+    RabbitMQ moves a message that exceeds its delivery limit (1,000 by default, far above Orderwright's own limit) to
+    the dead-letter queue. It removes the original only after the dead-letter queue has received the copy.
+    """
     if dead:  # by default, RabbitMQ 4 drops a message after 20 redeliveries
         return {"overflow": "reject-publish", "delivery-limit": NO_LIMIT}
     return {

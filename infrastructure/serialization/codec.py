@@ -1,8 +1,10 @@
 """Encode events as JSON and decode them by stored type name and schema version.
 
-Decoding is strict about types but ignores unknown fields, so an older release can read events with added fields. An
-unknown name or version raises `UnknownEvent`. Older versions go through `upcasters.py`. Events are msgspec structs,
-whose constructors do not validate, so encoding verifies a round trip to ensure that every stored event can be read.
+Decoding is strict about types but ignores unknown fields, so an older release can read events with added fields. It
+converts older schema versions to the current one, and raises `UnknownEvent` for an unknown type name or version.
+
+Event constructors do not validate their arguments. The encoder therefore decodes its own output, so that an unreadable
+event is never stored.
 """
 
 import re

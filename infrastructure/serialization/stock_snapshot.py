@@ -1,7 +1,7 @@
 """Encode and decode stock snapshots as JSON.
 
-Increment `FORMAT` when the encoding or the result of `domain.stock.fold` changes. Snapshots in another format are
-ignored and rebuilt, so this module never has to read an older one.
+Increment `FORMAT` when you change the JSON layout or the way stock is computed from events. Orderwright ignores a
+snapshot with a different format number and rebuilds it from the events, so this module reads only the current format.
 """
 
 import orjson

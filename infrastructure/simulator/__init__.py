@@ -1,10 +1,9 @@
-"""Fake payment, carrier, warehouse, email and risk services, over HTTP (`server`) or in-process (`embedded`).
+"""A simulator of the external payment, carrier, warehouse, email and fraud risk services.
 
-They represent third-party systems, so they import neither the domain nor the gateways. They keep their own SQLite
-ledger, which a checker can compare with the event log. The server responds only after the ledger row is on disk.
-Faults (lost responses, errors after acting, expired keys) are seeded and can be switched on at run time.
-
-    request -> router (validation) -> batch_processor (idempotency) -> payments, carrier, warehouse, risk_and_email
+It runs as an HTTP server or inside the calling process. It stands in for third-party systems, so it imports neither
+Orderwright's domain model nor its service adapters. It records each operation in its own SQLite database before
+responding, and tests can compare those records with Orderwright's event log. It can also inject reproducible faults,
+such as lost responses.
 """
 
 from orderwright.infrastructure.simulator.behavior import Behavior, Faults, Latency

@@ -1,4 +1,4 @@
-"""Standalone command for the service simulator, used by tests and benchmarks."""
+"""Command that serves the fake external services (payment gateway, carrier and others) for tests and benchmarks."""
 
 import argparse
 import json

@@ -1,10 +1,10 @@
-"""Execute simulator calls in batches, one transaction per batch, and enforce idempotency keys.
+"""Execute requests to the fake external services in batches, with one SQLite transaction per batch.
 
-A repeated key returns the stored response, or 409 `key_reused` if the body differs. An expired key executes again, as
-with real providers.
+Each response waits until its transaction is on disk, so batching lets many requests share one disk flush. This module
+also chooses which requests get a simulated fault.
 
-Batching is a group commit: no response is sent before its row is on disk, but many callers share one flush. This module
-chooses which calls get a simulated fault, and the HTTP connection handler injects it.
+A request that repeats an idempotency key gets the stored response, or HTTP 409 if its body differs from the original.
+After the key expires, the request executes again, as it would at a real payment gateway.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
-"""Simulator configuration: rejection rates, latency and injected faults, all changeable at run time.
+"""Settings of the fake external services: rejection rates, latency and injected faults, all changeable at run time.
 
-Random outcomes come from a hash of the seed and the request (order, key, attempt), not from a generator. An order
-therefore has the same outcome in every run, regardless of call order and the number of processes.
+Each random outcome is computed from a hash of the seed and the request. With the same seed, an order therefore always
+gets the same outcome, regardless of the sequence of requests or the number of processes.
 """
 
 from hashlib import blake2b

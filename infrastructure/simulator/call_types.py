@@ -1,4 +1,4 @@
-"""Call and reply types passed between the simulator's router, batch processor and connections."""
+"""Internal request and response types of the simulator of external services."""
 
 import json
 from collections.abc import Callable

@@ -2,8 +2,8 @@
 
 After a key expires, a request with that key executes again and gets a new row. The old row stays for auditing.
 
-To imitate a slow operation, the simulator stores the result immediately but responds with "pending" until the time
-`acted_at`. The key's expiry period starts at that time.
+To imitate a slow operation, a fake service stores the result immediately but responds with "pending" until the
+simulated completion time. The key's lifetime counts from that time.
 """
 
 from typing import NamedTuple

@@ -2,7 +2,8 @@
 
 WAL mode with `synchronous=FULL` makes commits survive a crash.
 
-One thread at a time uses the single connection. A lock file excludes a second simulator but not readers.
+One thread at a time uses the single connection. A lock file stops a second simulator process from using the same
+database, but other programs can still read it.
 """
 
 import fcntl

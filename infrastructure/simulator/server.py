@@ -1,8 +1,8 @@
-"""The simulator's HTTP server, with group commit and graceful shutdown. It listens on loopback by default.
+"""The HTTP server for the fake external services. It listens on the loopback interface by default.
 
-Requests read in one event loop iteration form the next batch. While that batch is flushed to disk, the following one
-accumulates in the socket buffers, so no threads or locks are needed. A timer writes the heartbeat for `orderwright
-health`.
+The server executes the requests from one event loop iteration in one database transaction. New requests wait in the
+socket buffers until that transaction commits, so the server needs no threads or locks. It records a heartbeat every
+second, which tells the `orderwright health` command that it is alive.
 """
 
 import asyncio

@@ -1,6 +1,7 @@
 """The fake payment gateway's paginated transaction list, used for reconciliation.
 
-A cursor `{operation}:{row}` points after that row. Operations are listed one type at a time, and rows are append-only.
+The list contains all authorizations, followed by the captures, voids and refunds. A pagination cursor such as
+`capture:42` requests the captures after database row 42. Rows are append-only, so a cursor stays valid.
 """
 
 import re

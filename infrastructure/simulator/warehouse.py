@@ -1,7 +1,7 @@
-"""Fake warehouse: picks, short picks, pick cancellations and handover to the carrier.
+"""Fake warehouse that accepts and cancels picking requests, reports missing items and ships parcels.
 
-The shipping time is set when the pick is requested. The first request after that time performs the handover and
-backdates the carrier's scan.
+The warehouse chooses a parcel's shipping time when it accepts the picking request, but it has no background timer. The
+first request about the parcel after that time marks it as shipped, backdated to the chosen time.
 """
 
 import json

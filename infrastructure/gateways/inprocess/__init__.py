@@ -1,7 +1,7 @@
-"""External services without a network.
+"""Fake external services, such as the payment gateway and carrier, that need no network.
 
-`InProcessServices` connects the HTTP adapters to an embedded simulator. `StatelessServices` is a stub that has no rules and
-always succeeds, for benchmarks of the engine's own overhead.
+`InProcessServices` simulates realistic behavior, including declined payments and failures. `StatelessServices` always
+succeeds, so that benchmarks measure only Orderwright's own overhead.
 """
 
 from orderwright.infrastructure.gateways.inprocess.services import InProcessServices

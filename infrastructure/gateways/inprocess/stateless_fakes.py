@@ -1,7 +1,8 @@
-"""Stateless fake services that always succeed, deriving the IDs that they return from the idempotency key.
+"""Fake external services that always succeed and store nothing.
 
-Each process can have its own instance: one can hand over a parcel whose label another bought, and a retry gets the same
-ID in every process. For declines, limits and faults within one process, use `InProcessServices`.
+They compute each returned ID from the request's idempotency key, so a retry gets the same ID in any process. Worker
+processes therefore need not share an instance. To simulate declined payments or failures in a single process, use
+`InProcessServices` instead.
 """
 
 from datetime import UTC, datetime, timedelta

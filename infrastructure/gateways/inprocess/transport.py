@@ -1,4 +1,4 @@
-"""Passes the requests of the HTTP adapters to an embedded simulator instead of a socket."""
+"""Deliver HTTP requests to fake external services in the same process, without opening a socket."""
 
 import time
 

@@ -1,7 +1,8 @@
-"""SMTP implementation of the `Notifier` port, which sends customer emails.
+"""Send customer emails over SMTP.
 
-A 250 reply means that the server accepted the email, not that it was delivered; bounces go to the sender address. SMTP
-has no status lookup, so after an unknown outcome the email is resent once and may arrive twice.
+Success means that the mail server accepted the email, which may still bounce to the sender address. SMTP offers no way
+to ask whether an earlier email was accepted. If the server's reply is lost, Orderwright therefore sends the email once
+more, and the customer may receive it twice.
 """
 
 import ssl

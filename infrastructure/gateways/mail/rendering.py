@@ -1,7 +1,8 @@
-"""Render emails from Jinja templates. Nothing is sent, so this module also serves previews.
+"""Render emails from Jinja templates, for sending or for previews.
 
-The renderer uses the first language that has a text template: the customer's, the shop's, then English. The HTML part
-uses the same language. Built-in HTML is never combined with a custom text template, because their content would differ.
+The renderer looks for a plain-text template in the customer's language, then in the shop's language, then in English.
+The HTML part uses the same language. If the shop has customized the plain-text template, the renderer does not use the
+built-in HTML template, because the two parts would say different things.
 """
 
 import re

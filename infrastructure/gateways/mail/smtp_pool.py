@@ -1,6 +1,6 @@
 """Bounded pool of reusable SMTP connections, with a total deadline for each email.
 
-The pool never retries: the job queue is the only retry layer.
+The pool never resends a failed email, because the job queue schedules all retries.
 """
 
 from threading import BoundedSemaphore, Lock

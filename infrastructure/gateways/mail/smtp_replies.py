@@ -1,10 +1,7 @@
-"""Map SMTP reply codes to results or errors.
+"""Decide from a mail server's SMTP reply whether an email was accepted, was rejected or should be retried.
 
-421, or 432 4.3.2           RateLimited: the server is closing or limiting connections, so all workers back off
-other 4xx                   Transient: retry after several minutes, as greylisting requires
-5xx for a bad recipient     Refused: a permanent rejection
-other 5xx                   Transient: providers also report quotas and unverified senders this way, at any stage
-invalid reply               OutcomeUnknown
+Only a 5xx reply about the recipient counts as a permanent rejection. Other 5xx replies lead to a retry, because mail
+servers also use them for problems that the shop can fix, such as an exceeded quota or an unverified sender address.
 """
 
 import re
@@ -28,7 +25,13 @@ _ABOUT_SENDER = re.compile(rb"\bsender\b", re.IGNORECASE)
 
 
 def raise_for_reply(reply: Reply) -> None:
-    """Raise the corresponding error unless the reply is 2xx or 3xx."""
+    """Raise the corresponding error unless the reply is 2xx or 3xx.
+
+    421, or 432 4.3.2   The server is closing or limiting connections, so all workers back off (`RateLimited`).
+    other 4xx           The worker retries after several minutes, as greylisting requires (`Transient`).
+    5xx                 The worker retries after the usual delay (`Transient`).
+    invalid reply       The server may or may not have executed the command (`OutcomeUnknown`).
+    """
     code, text = reply
     if 200 <= code < 400:
         return

@@ -1,6 +1,6 @@
 """Validate email templates by rendering each one with sample data in every language.
 
-A static pass also finds unknown variables, filters and tests in branches that the samples do not reach.
+Validation also inspects the Jinja source for unknown names, because the sample data does not reach every branch.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,7 @@
 """Build links to carriers' parcel tracking pages.
 
-Precedence: the URL configured for the carrier, the URL configured for all parcels, then the built-in carrier URL.
+A link uses the URL pattern that the shop configured for the parcel's carrier, or else the shop's default pattern. If
+the shop configured neither, built-in patterns cover common carriers such as DHL and UPS.
 """
 
 import re

@@ -1,6 +1,6 @@
-"""Map expected Stripe errors on captures and refunds to rejections (docs.stripe.com/error-codes).
+"""Recognize Stripe errors that reject a capture or refund for a business reason, such as a disputed charge.
 
-Any other error indicates an invalid request from Orderwright.
+Any other error means that Orderwright sent an invalid request. See docs.stripe.com/error-codes.
 """
 
 from orderwright.domain.outside import Refused

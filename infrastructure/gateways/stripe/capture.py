@@ -1,7 +1,8 @@
 """Capture Stripe payments (docs.stripe.com/payments/place-a-hold-on-a-payment-method).
 
-Without multicapture, the first capture releases the remainder and `final_capture=false` is an error. A non-final
-capture therefore retrieves the PaymentIntent first.
+Only some payments can be captured in several parts (Stripe's multicapture feature). For the others, Stripe releases the
+uncaptured amount after the first capture and rejects the parameter `final_capture=false`. If more captures will follow,
+this module therefore first asks Stripe whether the payment supports multicapture.
 """
 
 from datetime import datetime

@@ -1,7 +1,7 @@
 """Verify Stripe payments made in the shop's checkout, and link them to their orders in Stripe's metadata.
 
-A checkout payment serves as one authorization only. If the order needs another, because the first expired or did not
-cover the amount, the payment method is authorized again, provided that the checkout saved it.
+The authorization made at checkout may expire or be too small for the order. Orderwright then requests a new
+authorization, which is possible only if the checkout saved the customer's payment method.
 """
 
 from collections.abc import Callable, Mapping

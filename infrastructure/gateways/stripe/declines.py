@@ -1,6 +1,7 @@
-"""Classify Stripe card declines as hard (never retry) or soft (docs.stripe.com/declines/codes, /declines/card).
+"""Classify Stripe card declines as hard (never retry) or soft (a retry may succeed).
 
-Stripe's advice code takes precedence. Without one, the codes listed here are hard and all others are soft.
+Stripe's retry recommendation (`advice_code`) decides if it is present. Otherwise, only the decline codes listed in this
+module are hard. See docs.stripe.com/declines/codes and docs.stripe.com/declines/card.
 """
 
 from orderwright.domain.outside import MUST_ACT, PaymentDeclined

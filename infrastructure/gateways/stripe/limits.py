@@ -1,8 +1,9 @@
 """Check Stripe's amount limits, so that an order that can never be paid is rejected on submission.
 
-The minimums assume that the account settles in the order's currency. Limits apply only to saved cards, as other
-payments are made before the order is submitted. Supported currencies depend on the account's country and are not
-checked. See docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
+The minimum and maximum apply only to orders that charge a saved card, because other customers have already paid at
+checkout. The minimums assume that Stripe pays the shop in the order's currency. This module does not check whether
+Stripe supports the currency, which depends on the country of the shop's account. See
+docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
 """
 
 from orderwright.domain.errors import CommandRefused, Poison

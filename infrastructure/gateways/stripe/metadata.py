@@ -1,7 +1,8 @@
-"""Metadata keys that link Stripe objects to orders, for status lookups and for users of the Stripe Dashboard.
+"""Names of the metadata fields that Orderwright sets on Stripe objects to link them to orders.
 
-Only the latest capture is recorded: an order has one pending payment operation at a time, and an object is limited to
-50 keys (docs.stripe.com/api/metadata).
+Staff see these fields in the Stripe Dashboard, and Orderwright reads them to learn whether a request took effect.
+Stripe allows only 50 fields per object (docs.stripe.com/api/metadata), so each capture overwrites the record of the
+previous one. That is safe because an order has only one payment request in progress at a time.
 """
 
 from hashlib import sha256

@@ -1,8 +1,8 @@
 """Decide which Stripe objects belong to this Orderwright installation, and to which of its orders.
 
-Several installations with the same order IDs can share a Stripe account, so idempotency keys and metadata carry the
-installation ID. Within an installation, the database decides who owns a payment: Stripe's metadata has no
-compare-and-set, so two orders could both see the payment as unclaimed.
+Several installations can share a Stripe account and use the same order IDs, so idempotency keys and Stripe metadata
+include an installation ID. Orderwright's database records which order owns each payment. Stripe metadata alone would
+let two orders claim the same payment, because it cannot be checked and updated atomically.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Read the current state of a Stripe payment. Refunds and disputes do not change the PaymentIntent's status."""
+"""Read the current state of a Stripe payment, including refunds and disputes, which its `status` field omits."""
 
 from datetime import datetime
 

@@ -1,16 +1,7 @@
-"""Map Stripe API responses to objects or errors. Only a fully valid response counts as a result.
+"""Convert a Stripe API response to a validated object or an exception.
 
-200             valid object                        the object; OutcomeUnknown if it is invalid
-400, 402, 404   error object                        a `Problem` for the caller to interpret
-                type `idempotency_error`            Incident: the key was used for a different request
-                `Stripe-Should-Retry: true`         Transient
-401, 403                                            KeyRefused (Transient): the credentials are at fault
-409             original request still running      OutcomeUnknown
-429             `lock_timeout`: object is locked    Transient
-                any other code                      RateLimited: nothing was executed or stored
-others          including 500, which is replayed    OutcomeUnknown: the request may still succeed or fail
-
-Sources on docs.stripe.com: /error-low-level, /api/idempotent_requests, /rate-limits.
+The exception type tells the worker whether it can retry and whether Stripe may have executed the request. See
+docs.stripe.com/error-low-level, docs.stripe.com/api/idempotent_requests and docs.stripe.com/rate-limits.
 """
 
 import re
@@ -33,7 +24,17 @@ class KeyRefused(Transient):
 
 
 def parse(response: HttpResponse, expected: type[M]) -> M | Problem:
-    """Return the object or Stripe's error object, or raise an error listed in the module docstring."""
+    """Return the validated object (status 200), or Stripe's error object (400, 402, 404) for the caller to interpret.
+
+    Raises:
+        KeyRefused: Stripe rejected the secret key: 401 or 403.
+        Incident: The idempotency key was used for a different request, so an operator must investigate.
+        Transient: The worker can retry: Stripe sent `Stripe-Should-Retry: true` with its error object, or 429
+            `lock_timeout` because the requested object is locked.
+        RateLimited: Stripe executed and stored nothing: any other 429.
+        OutcomeUnknown: The request may still succeed or fail: an invalid body or any other status. This includes 409
+            (the original request is still running) and 500 (which Stripe repeats for the same idempotency key).
+    """
     if response.status != 200:
         return _classify_error(response)
     if not is_json(response):

@@ -3,13 +3,8 @@
 It follows Stripe's public documentation, shares no code with the Stripe adapter, and is tested with Stripe's official
 client. Besides the API under `/v1`, it has these control endpoints:
 
-    GET, PUT /control             the clock offset, fault injection and account features
-    POST /customers/{pi or cs}    pay or authenticate as the customer: {"payment_method": "pm_card_visa"}
-    POST /bank/{pi}               open a dispute: {"amount": 500, "status": "warning_needs_response"}, both optional
-    POST /bank/{dp or re}         set the status of a dispute or refund: {"status": "lost"}
-
-Request flow:
-
-    server ─► request_handler ─► routes ─► intents, checkout, refunds, disputes, customers ─► store
-                     └► idempotency
+    GET, PUT /control      read or set the simulated clock, injected faults and account features
+    POST /customers/{id}   pay a PaymentIntent or Checkout Session as the customer: {"payment_method": "pm_card_visa"}
+    POST /bank/{id}        with a PaymentIntent ID, open a dispute; the JSON fields "amount" and "status" are optional
+    POST /bank/{id}        with a dispute or refund ID, set its status: {"status": "lost"}
 """

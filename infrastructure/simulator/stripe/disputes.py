@@ -1,4 +1,8 @@
-"""Fake Stripe disputes (chargebacks). The evidence text determines the outcome (docs.stripe.com/testing)."""
+"""Fake Stripe disputes (chargebacks).
+
+As in Stripe's test mode, submitting the text `winning_evidence` wins a dispute and `losing_evidence` loses it
+(docs.stripe.com/testing).
+"""
 
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import UpdateDispute
