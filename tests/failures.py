@@ -12,9 +12,10 @@ class WaitTimeout(AssertionError):
 
 
 def is_environmental(error: BaseException, *, real_processes: bool) -> bool:
-    """A timeout counts only with real processes. Nothing counts if it replaced another failure, as in a cleanup."""
+    """Timeouts and browser driver errors count only with real processes, and not if they replaced another failure."""
     kinds = (ServerStartError, WaitTimeout, TimeoutExpired) if real_processes else (ServerStartError,)
-    if not isinstance(error, kinds):
+    is_driver_error = real_processes and type(error).__module__.startswith("selenium.")
+    if not isinstance(error, kinds) and not is_driver_error:
         return False
     earlier = error.__context__
     return earlier is None or is_environmental(earlier, real_processes=real_processes)

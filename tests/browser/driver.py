@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urljoin
 
-from selenium.common.exceptions import StaleElementReferenceException
+from selenium.common.exceptions import StaleElementReferenceException, WebDriverException
 from selenium.webdriver import ActionChains, Chrome, Keys
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webelement import WebElement
@@ -95,7 +95,7 @@ class DashboardDriver:
         """Type into the focused element, press Enter and wait for the next page."""
         before = self.browser.find_element(By.TAG_NAME, "html")
         self.keys(text, Keys.ENTER)
-        WebDriverWait(self.browser, 30).until(staleness_of(before))
+        WebDriverWait(self.browser, 30, ignored_exceptions=[WebDriverException]).until(staleness_of(before))
 
     def tab_to(self, name: str) -> None:
         """Press Tab until the named element has focus, checking that the focus is always visible."""

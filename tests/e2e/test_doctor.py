@@ -95,7 +95,7 @@ def test_tripped_breaker_suggests_checking_its_service(with_orders: Program, dat
         connection.execute("UPDATE breakers SET forced = false, probe_at = now() + interval '1 h'")
     report = {finding["check"]: finding for finding in with_orders.call("doctor", "--json").json()}["breaker mail"]
     assert report["why"].startswith("open since")
-    assert report["fix"].startswith("check the mail service")
+    assert report["fix"].startswith("Check the mail service")
 
 
 def test_jobs_of_a_paused_step_are_not_reported_as_overdue(with_orders: Program, database: str) -> None:
