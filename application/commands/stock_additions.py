@@ -1,4 +1,4 @@
-"""Add stock of any number of SKUs in one transaction, so that a worker sees either all of it or none."""
+"""Add stock for multiple SKUs in one transaction, so workers never see a partial update."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -34,7 +34,7 @@ class StockAddition:
     delay: timedelta
 
     def book(self, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
-        """Append one request per SKU, each with its own command ID. An error, also from `check`, leaves nothing written."""
+        """Append one request per SKU, each with its own command ID. Any error, even from `check`, rolls all back."""
         streams = {name for stream in self.changes for name in (stream, *self._other_warehouses(stream))}
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
         cache.read(streams)

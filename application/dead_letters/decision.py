@@ -47,7 +47,7 @@ class DecisionContext:
 class Plan:
     """The effects of a decision: events, the dead letter's new state, a message to publish and wake-ups to send.
 
-    `refused` holds the reason if the decision is rejected. A rejected plan may still set a state.
+    `rejection` holds the reason if the decision is rejected. A rejected plan may still set a state.
     """
 
     request: AppendRequest | None = None

@@ -23,7 +23,7 @@ class CachedRevision(Protocol):
 
 
 class SettingsStatus(Protocol):
-    """The live settings. `followers` counts the processes at each version."""
+    """The live settings. `process_versions` counts the processes at each version."""
 
     def editor(self) -> SettingsEditor: ...
     def effective(self, revision: Revision) -> EffectiveSettings: ...

@@ -73,7 +73,10 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
         f"{decode_id(order)} parcel {parcel} ({tracking})" for order, parcel, tracking in silent[:MAX_LISTED]
     )
     why = f"no recent tracking update for {listed}" + (" and more" if len(silent) > MAX_LISTED else "")
-    fix = f"ask the carrier, then orderwright orders parcel {shell_quote_id(order_id)} {number} lost, returned or delivered"
+    fix = (
+        f"ask the carrier, then orderwright orders parcel {shell_quote_id(order_id)} {number} "
+        "lost, returned or delivered"
+    )
     return Finding(check="parcels under way", state="warn", why=why, fix=fix)
 
 

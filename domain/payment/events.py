@@ -345,7 +345,8 @@ class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"refund of {format_money(self.amount)} {'paid outside the gateway' if self.how == 'elsewhere' else 'withdrawn'}"
+        outcome = "paid outside the gateway" if self.how == "elsewhere" else "withdrawn"
+        return f"refund of {format_money(self.amount)} {outcome}"
 
 
 class Disputed(BasePaymentEvent, frozen=True, kw_only=True):

@@ -74,7 +74,7 @@ def refund_limit(view: OrderView) -> int:
 
 
 def refunds_due(view: OrderView) -> Iterator[Money]:
-    """Yield what to refund automatically once nothing is left to ship: money for cancelled goods or in a wrong currency.
+    """Yield the automatic refunds due once nothing is left to ship: money for cancelled goods or in a wrong currency.
 
     External refunds and lost disputes count toward it. Any other overpayment may be intended, so an operator decides.
     """

@@ -14,7 +14,7 @@ from orderwright.domain.process.jobs import Step
 from orderwright.domain.values import Money, Units
 
 Debt = Literal["outside", "overpayment", "external_refund"]
-"""Why the shop owes money: an outside payment is to be returned, the customer overpaid, or an external refund failed."""
+"""Why the shop owes money: an outside payment must be returned, the customer overpaid, or an external refund failed."""
 
 
 class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):

@@ -43,7 +43,10 @@ class ExportedPayment:
             else ""
         )
         description = f", {self.description}" if self.description else ""
-        return f"{format_money(self.amount)} {state}{returned}, dated {format_utc(self.at)} ({self.references[0]}{description})"
+        return (
+            f"{format_money(self.amount)} {state}{returned}, "
+            f"dated {format_utc(self.at)} ({self.references[0]}{description})"
+        )
 
 
 @dataclass(slots=True)

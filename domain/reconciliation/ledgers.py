@@ -108,7 +108,10 @@ def compare_entry(
     movement: LedgerEntry, recorded: RecordedOperation | None, *, now: datetime, grace_period: timedelta
 ) -> Difference | None:
     """Compare a ledger entry with the recorded operation. A recently started operation may still be pending."""
-    there = f"{movement.operation} of {format_money(movement.amount)} done at {format_utc(movement.at)} ({movement.reference})"
+    there = (
+        f"{movement.operation} of {format_money(movement.amount)} "
+        f"done at {format_utc(movement.at)} ({movement.reference})"
+    )
     if recorded is None:
         return difference("unknown here", movement.key, "no record of this operation", there)
     here = _describe(recorded)
@@ -129,7 +132,10 @@ def compare_entry(
 
 def duplicate_entry(movement: LedgerEntry) -> Difference:
     """Report an operation that the gateway executed twice, which means that it had dropped the idempotency key."""
-    there = f"{movement.operation} of {format_money(movement.amount)} repeated at {format_utc(movement.at)} ({movement.reference})"
+    there = (
+        f"{movement.operation} of {format_money(movement.amount)} "
+        f"repeated at {format_utc(movement.at)} ({movement.reference})"
+    )
     return difference("done twice", movement.key, "requested once", there)
 
 

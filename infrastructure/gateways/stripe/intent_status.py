@@ -58,7 +58,10 @@ def cancellation_code(intent: Intent) -> str:
 
 
 def has_expired(intent: Intent, now: datetime) -> bool:
-    """Return whether the authorization timed out. A partly captured one does so as `succeeded` (/payments/multicapture)."""
+    """Return whether the authorization timed out.
+
+    A partly captured authorization that times out has the status `succeeded` (/payments/multicapture).
+    """
     if intent.status == "canceled":
         return cancellation_code(intent) == "authorization_expired"
     charge = intent.latest_charge

@@ -71,7 +71,7 @@ class ReadModelQueries:
     def attention(
         self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool
     ) -> list[AttentionRow]:
-        """Return needs-attention items, newest first. `after` is the last (since, order ID, key) of the previous page."""
+        """Return needs-attention items, newest first. `after` is the previous page's last (since, order ID, key)."""
         since, order, key = after or (None, "", "")
         rows = self._attention_rows("page", kind=kind, limit=limit, since=since, order=order, key=key, stalled=stalled)
         return [AttentionRow(*row) for row in rows]

@@ -52,7 +52,7 @@ class Rebuilt:
 class PostgresRebuild:
     """A single-threaded context manager: call `fill` until done, then `switch`. Exiting early keeps the progress.
 
-    With `build_only`, `switch` only reports, and the build stops at the live checkpoint so that the two can be compared.
+    With `build_only`, `switch` only reports, and the build stops at the live checkpoint so the two can be compared.
     """
 
     def __init__(
