@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 app = group("attention", "List, dismiss and settle order problems that need an operator.")
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
-ItemKey = Annotated[str, typer.Argument(metavar="ITEM", help="the item in `attention list`, such as parcel-1")]
+ItemKey = Annotated[str, typer.Argument(metavar="ITEM", help="the problem's ID in `attention list`, such as parcel-1")]
 Reason = Annotated[str, typer.Option("--reason", "--note", help="an explanation, stored in the order's history")]
 COLUMNS = ["order_id", "item", "kind", "since", "amount", "currency", "problem", "action", "command"]
 
@@ -28,7 +28,7 @@ def list_items(
     cli: Cli,
     *,
     kind: Annotated[str | None, typer.Option(help="list only this kind of problem, such as money_owed or hold")] = None,
-    limit: Annotated[int, typer.Option(help="maximum number of items", min=1, max=100_000)] = 50,
+    limit: Annotated[int, typer.Option(help="maximum number of problems to list", min=1, max=100_000)] = 50,
     after: Annotated[str | None, typer.Option(help="the cursor that the previous page printed")] = None,
 ) -> None:
     """List everything that needs an operator, newest first, with the next action."""

@@ -57,7 +57,9 @@ def list_breakers(cli: Cli) -> None:
 @command(app, "history", data=True)
 def history(
     cli: Cli,
-    name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="filter by service")] = None,
+    name: Annotated[
+        str | None, typer.Argument(metavar="[NAME]", help="filter by external service, such as payment")
+    ] = None,
     limit: Annotated[
         int, typer.Option(help="maximum number of breaker state changes to show", min=1, max=100_000)
     ] = 50,

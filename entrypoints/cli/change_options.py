@@ -38,7 +38,7 @@ def parse_lines(options: list[str] | None) -> list[tuple[int, int]] | None:
     for text in options or ():
         number, _, quantity = text.partition(":")
         if not (number.isdecimal() and quantity.isdecimal() and int(number) and int(quantity)):
-            raise Usage(f"--line {text}: write 2:1 for one unit of line 2; lines count from 1")
+            raise Usage(f"--line {text}: write 2:1 for one unit of order line 2; order lines count from 1")
         lines.append((int(number), int(quantity)))
     return lines or None
 

@@ -31,7 +31,7 @@ def show(
     rows = [{"setting": name, "value": value, "origin": origins[name]} for name, value in values.items()]
     cli.rows(rows, ["setting", "value", "origin"] if origin else ["setting", "value"])
     if cli.output_format == "table":
-        cli.echo("live settings may override some of these values; see `orderwright settings get`")
+        cli.echo("settings changed at runtime may override some of these values; see `orderwright settings get`")
 
 
 @command(config, "database-url")

@@ -116,7 +116,7 @@ def rewrap(cli: Cli) -> int:
     """
     with cli.runtime() as runtime, stopping() as stopper, progress("keys") as show:
         count = runtime.customers.rewrap(on_progress=show, stopping=stopper.is_set)
-    cli.echo(f"{count} keys re-encrypted")
+    cli.echo(f"{count} customer encryption keys re-encrypted")
     if stopper.is_set():
         cli.echo("interrupted; rerun the command to continue")
         return INTERRUPTED

@@ -33,7 +33,7 @@ def dev(
         int | None,
         typer.Option(help="dashboard port (default: 8080, or a free port if it is in use)", min=0, max=65535),
     ] = None,
-    headless: Annotated[bool, typer.Option("--headless", help="logs only, no status lines")] = False,
+    headless: Annotated[bool, typer.Option("--headless", help="print only logs, without status updates")] = False,
 ) -> int:
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
 

@@ -190,7 +190,7 @@ def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress")
     for outcome in tally.refused[:MAX_SHOWN]:
         cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
     if tally.not_done > MAX_SHOWN:
-        cli.echo(f"... and {tally.not_done - MAX_SHOWN} more skipped")
+        cli.echo(f"... and {tally.not_done - MAX_SHOWN} more dead letters skipped")
     cli.echo(f"{verb}: {tally.done} of {tally.total} dead letters processed, {tally.not_done} skipped")
     if tally.stopped:
         cli.echo(f"interrupted; to resume: {options.command(verb)}")

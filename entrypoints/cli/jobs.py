@@ -31,7 +31,7 @@ def list_runs(
         runs = runtime.queries.jobs.find(order_id=parse_id(order, "--order") if order else None, state=state)
     cli.rows([run_row(run) for run in runs[:limit]], COLUMNS, empty="no jobs")
     if len(runs) > limit:
-        cli.echo(f"{limit} of {len(runs)}; --limit shows more")
+        cli.echo(f"{limit} of {len(runs)} jobs shown; --limit shows more")
 
 
 def run_row(run: "RunRow") -> dict[str, Any]:

@@ -54,11 +54,13 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     order_id: Annotated[str | None, typer.Argument(metavar="ORDER", help="order ID; omit with --file")] = None,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="units to cancel: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
+        typer.Option(help="units to cancel: 2:1 is one unit of order line 2 (numbered from 1); repeatable"),
     ] = None,
     file: Annotated[
         Path | None,
-        typer.Option(help="CSV with order_id and optional line, quantity, reason, note", exists=True),
+        typer.Option(
+            help="CSV with the column order_id and optional columns line, quantity, reason, note", exists=True
+        ),
     ] = None,
     reason: Annotated[CancelReason, typer.Option(help="the reason for cancelling")] = CancelReason.STAFF,
     note: Note = "",
@@ -95,7 +97,10 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
     for warning in warnings:
         cli.echo(warning)
     if any(row.lines for row in rows) and not (key or dry_run):
-        raise Usage("--file with lines needs --key (or --command-id), so that a rerun does not cancel more units")
+        raise Usage(
+            "the file cancels individual order lines, so it needs --key (or --command-id):"
+            " this idempotency key prevents a rerun from cancelling more units"
+        )
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
 

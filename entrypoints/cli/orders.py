@@ -33,7 +33,7 @@ OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 @command(app, "list", data=True)
 def list_orders(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
-    stage: Annotated[str | None, typer.Option(help="filter by stage")] = None,
+    stage: Annotated[str | None, typer.Option(help="filter by order stage")] = None,
     payment: Annotated[str | None, typer.Option(help="filter by payment status")] = None,
     fulfillment: Annotated[str | None, typer.Option(help="filter by fulfillment status")] = None,
     hold: Annotated[HoldReason | None, typer.Option(help="filter by hold reason")] = None,
@@ -76,7 +76,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
             rows = (_format_amounts(row) for row in rows)
         count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
-        cli.echo(f"showing the newest {limit}; --limit shows more")
+        cli.echo(f"showing the newest {limit} orders; --limit shows more")
 
 
 def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> None:

@@ -25,7 +25,7 @@ COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "trackin
 def list_parcels(
     cli: Cli,
     *,
-    to_pick: Annotated[bool, typer.Option("--to-pick", help="parcels waiting to ship (the default)")] = True,
+    to_pick: Annotated[bool, typer.Option("--to-pick", help="list parcels waiting to ship (the default)")] = True,
     warehouse: Annotated[str | None, typer.Option(help="list only parcels from this warehouse")] = None,
     limit: Annotated[int, typer.Option(help="the maximum number of parcels", min=1, max=100_000)] = 50,
 ) -> None:
@@ -36,7 +36,7 @@ def list_parcels(
         rows = (_row(entry, cli.output_format == "table") for entry in entries)
         count = cli.rows(rows, COLUMNS, empty="nothing to pick")
     if count == limit:
-        cli.echo(f"showing the first {limit}; --limit shows more")
+        cli.echo(f"showing the first {limit} parcels; --limit shows more")
 
 
 def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
@@ -89,7 +89,7 @@ def short(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     parcel: Number = None,
-    line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of line 2")],
+    line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of order line 2")],
     additional: Annotated[
         bool,
         typer.Option(
@@ -111,6 +111,6 @@ def short(  # noqa: PLR0913 - one parameter per option
     if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
         cli.echo(
             f"the write-off is {total} units: {missing} missing and {total - missing} unallocated; "
-            "recount, and book any that you find with `orderwright stock adjust`"
+            "recount the stock, and record any units that you find with `orderwright stock adjust`"
         )
     return code

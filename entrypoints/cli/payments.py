@@ -24,7 +24,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     order_id: OrderId,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="units to refund: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
+        typer.Option(help="units to refund: 2:1 is one unit of order line 2 (numbered from 1); repeatable"),
     ] = None,
     shipping: Annotated[
         bool, typer.Option("--shipping", help="refund the shipping charge, alone or with --line")

@@ -42,7 +42,9 @@ def status(cli: Cli, names: Names = None) -> None:
         if line.name in without_projector:
             cli.echo(f"{line.name} is not being updated: {RESTART_ADVICE}")
         if line.build_version:
-            cli.echo(f"{line.name}: a build of version {line.build_version} is at position {line.build_position}")
+            cli.echo(
+                f"{line.name}: the rebuild for version {line.build_version} is at event log position {line.build_position}"
+            )
         if line.state == "stopped":
             cli.echo(f"{line.name} stopped: {line.reason}\n{line.traceback}".rstrip())
 
@@ -121,14 +123,14 @@ def drop(
     keep_live: Annotated[
         bool,
         typer.Option(
-            "--keep-live", help="keep the projection's live tables; drop only its rebuild and rollback tables"
+            "--keep-live", help="keep the tables that queries read; drop only the rebuild and rollback tables"
         ),
     ] = False,
 ) -> None:
     """Drop the tables and checkpoint of a projection that is no longer in the `projections` setting."""
     with cli.runtime() as runtime:
         runtime.maintenance.projections().drop(name, keep_live=keep_live)
-    cli.echo(f"dropped the build and the rollback copy of {name}" if keep_live else f"dropped {name}")
+    cli.echo(f"dropped the rebuild and rollback tables of projection {name}" if keep_live else f"dropped {name}")
 
 
 @command(app, "partition", data=True)

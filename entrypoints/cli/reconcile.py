@@ -70,7 +70,7 @@ def reconcile(
         for line in summary_lines:
             cli.echo(line)
     if differences.number > limit:
-        cli.echo(f"{limit} of {differences.number}; --limit shows more")
+        cli.echo(f"{limit} of {differences.number} differences shown; --limit shows more")
     return FAILED if differences.number else 0
 
 

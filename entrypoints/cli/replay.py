@@ -28,7 +28,8 @@ def replay(
         bool,
         typer.Option(
             "--no-switch",
-            help="rebuild the projection tables without making them live; continue with `projections diff`"
+            help="rebuild the projection tables but keep queries on the old tables;"
+            " continue with `projections diff`"
             " and `projections switch`",
         ),
     ] = False,
@@ -42,7 +43,7 @@ def replay(
     interrupted replay resumes where it stopped, unless the projection's code has changed.
     """
     if verify and (no_switch or restart):
-        raise Usage("--verify builds nothing: remove --no-switch and --restart")
+        raise Usage("--verify does not rebuild projections: remove --no-switch and --restart")
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         if dry_run:
@@ -87,7 +88,7 @@ def run_replay(
             names, on_progress=show, stopping=stopper.is_set, resume=resume, build_only=build_only
         ).run()
     if outcomes is None:
-        cli.echo("interrupted: nothing was switched, the old read models are in place; repeat the command to resume")
+        cli.echo("interrupted: queries still use the old read models; repeat the command to resume")
         return INTERRUPTED
     cli.rows(
         [asdict(projection) for projection in outcomes],

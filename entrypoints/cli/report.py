@@ -15,7 +15,9 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 @command(app, "report")
 def report(
     cli: Cli,
-    name: Annotated[Literal["payments", "shipments", "stock"], typer.Argument(metavar="REPORT", help="which report")],
+    name: Annotated[
+        Literal["payments", "shipments", "stock"], typer.Argument(metavar="REPORT", help="the report to print")
+    ],
     *,
     first: Annotated[
         str | None,

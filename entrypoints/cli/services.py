@@ -27,18 +27,23 @@ def check(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     name: Annotated[Name, typer.Argument(help="payment, carrier, warehouse, mail or risk", show_default=False)],
     service: Annotated[
-        str, typer.Argument(help="service to test: URL or package.module:factory (default: the configured service)")
+        str, typer.Argument(help="external service to test: URL or package.module:factory (default: from the settings)")
     ] = "",
     *,
     sandbox: Annotated[
-        bool, typer.Option("--sandbox", help="confirm that the service is a sandbox if it does not report test mode")
+        bool,
+        typer.Option(
+            "--sandbox", help="confirm that the external service is a sandbox if it does not report test mode"
+        ),
     ] = False,
     token: Annotated[str, typer.Option(help="payment token that the gateway under test approves")] = "tok_visa",  # noqa: S107 - test card
     declined: Annotated[str, typer.Option(help="payment token that the gateway under test declines")] = "",
     currency: Annotated[str, typer.Option(help="currency for testing a payment or risk service")] = "EUR",
     sku: Annotated[str, typer.Option(help="in-stock SKU to request when testing a warehouse service")] = "CHECK",
     email: Annotated[str, typer.Option(help="recipient address for testing an email service")] = "",
-    timeout: Annotated[float, typer.Option(help="seconds to wait for the service to finish an operation", min=0)] = 30,
+    timeout: Annotated[
+        float, typer.Option(help="seconds to wait for the external service to finish an operation", min=0)
+    ] = 30,
 ) -> int:
     """Send test requests to a service and report which of the required guarantees it meets.
 
@@ -75,7 +80,9 @@ def check(  # noqa: PLR0913 - one parameter per option
 @command(app, "openapi")
 def openapi(
     _cli: Cli,
-    name: Annotated[Name | None, typer.Argument(help="service to describe (default: all)", show_default=False)] = None,
+    name: Annotated[
+        Name | None, typer.Argument(help="external service to describe (default: all)", show_default=False)
+    ] = None,
 ) -> None:
     """Print the OpenAPI 3.1 specification that a custom HTTP service must implement."""
     import json

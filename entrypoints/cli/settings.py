@@ -42,7 +42,7 @@ def get(
 
     names = setting_descriptions()
     if name is not None and name not in names:
-        raise Usage(f"unknown live setting {name!r}; choose from {', '.join(names)}")
+        raise Usage(f"{name!r} is not a setting that can be changed at runtime; choose from {', '.join(names)}")
     with cli.runtime() as runtime:
         editor = runtime.live_settings.editor()
         current = editor.current()
@@ -57,7 +57,10 @@ def get(
         return
     cli.rows(rows, LIST_COLUMNS)
     if cli.output_format == "table":
-        cli.echo(f"version {current.version}; rows without a version show this process's startup configuration")
+        cli.echo(
+            f"settings version {current.version};"
+            " settings listed without a version come from this command's startup configuration"
+        )
 
 
 @command(app, "set", data=True)

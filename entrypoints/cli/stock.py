@@ -93,7 +93,7 @@ def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
     parts = [ReceiveDelivery(delivery, items[start : start + MAX_DELIVERY_ITEMS]) for start in starts]
     if len(parts) > 1:
         cli.echo(
-            f"warning: booking in {len(parts)} parts, so a waiting order may ship in one parcel per"
+            f"warning: recording the delivery in {len(parts)} parts, so a waiting order may ship in one parcel per"
             " part (the delivery has too many SKUs to record at once)"
         )
     earlier = len(items)
@@ -135,7 +135,10 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     if key:
         checked_id(key, "--key")
     elif file is not None and not dry_run:
-        raise Usage("--file needs --key (or --command-id), such as count-2026-06, so that a rerun counts nothing twice")
+        raise Usage(
+            "--file needs --key (or --command-id), such as count-2026-06, "
+            "so that a rerun does not adjust the stock twice"
+        )
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
 
@@ -199,8 +202,8 @@ def _warn_of_unknown_warehouses(cli: Cli, runtime: "Runtime", warehouses: Iterab
 @command(app, "show", data=True)
 def show(
     cli: Cli,
-    sku: Annotated[str | None, typer.Option(help="only this SKU")] = None,
-    warehouse: Annotated[str | None, typer.Option(help="only this warehouse")] = None,
+    sku: Annotated[str | None, typer.Option(help="show only the stock of this SKU")] = None,
+    warehouse: Annotated[str | None, typer.Option(help="show only the stock in this warehouse")] = None,
     at_least: MinPosition = 0,
     as_of: AsOfOption = None,
 ) -> None:

@@ -45,7 +45,7 @@ def submit(
     ],
     rate: Annotated[float | None, typer.Option(help="maximum orders per second", min=0.01)] = None,
     rejects: Annotated[Path | None, typer.Option(help="file to write rejected orders to, as JSON Lines")] = None,
-    batch: Annotated[int, typer.Option(help="orders per transaction", min=1, max=5000)] = 500,
+    batch: Annotated[int, typer.Option(help="orders per database transaction", min=1, max=5000)] = 500,
     encoding: Annotated[str | None, typer.Option(help="encoding of a non-Unicode file, such as cp1252")] = None,
 ) -> int:
     """Submit orders from a file. Safe to repeat, because orders are deduplicated by ID.

@@ -115,7 +115,8 @@ def resolve(context: RequestContext, letter_id: int) -> ViewResult:
     if not happened:
         if (reference or captured) and "confirmed" in form:
             raise CommandRefused(
-                "an operation without effect has no reference or capture: clear both fields", field="reference"
+                "you selected that the operation did not take effect: clear the reference and capture fields",
+                field="reference",
             )
         reference, captured = "", False
 

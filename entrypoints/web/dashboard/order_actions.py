@@ -87,7 +87,10 @@ def refund(context: RequestContext, order_id: str) -> ViewResult:
         raise CommandRefused("choose what to refund", field="scope")
     for option, is_entered in entered.items():
         if is_entered and option is not scope:
-            raise CommandRefused("another option is selected: clear this input, or select its option", field=option)
+            raise CommandRefused(
+                "this field belongs to a refund option that is not selected: clear the field, or select that option",
+                field=option,
+            )
     if not entered.get(scope, True):
         raise CommandRefused("enter what to refund: an amount or a number of units", field=scope)
     reason = choice(request, "reason", RefundReason)
