@@ -14,7 +14,7 @@ import psycopg
 from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 TIMEOUT_S = 600.0

@@ -26,13 +26,13 @@ from psycopg.sql import SQL, Composed, Identifier
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.infrastructure.postgres.projections import PostgresProjector
-from orderwright.infrastructure.postgres.projections.models import OrderSummaries
+from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries
 from tests.application.projections.histories import generate_history, store_events
 
 SAMPLE = 6000

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 import psycopg
 
 from benchmarks.flow import Case, _stock_up, fresh_database, process_orders
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 TEMPLATE_ORDERS = 200  # orders that are processed normally and then copied

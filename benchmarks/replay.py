@@ -15,7 +15,7 @@ import psycopg
 
 from benchmarks.flow import Case, _stock_up, fresh_database, process_orders
 from benchmarks.machine import describe
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 ROOT = Path(__file__).parents[1]

@@ -28,7 +28,7 @@ from benchmarks.fairness import Fairness, check_event_order, measure_fairness
 from benchmarks.flow import Case, _accept, _order_id, _place, _stop_worker, _worker, fresh_database
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import DEAD_QUEUE, QUEUES, Runtime
 from tests.faults.rabbitmq import pid_of
 from tests.servers.rabbitmq import RabbitNode, find_server_script

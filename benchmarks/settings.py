@@ -22,7 +22,7 @@ from uuid import uuid4
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from orderwright.application.ports.settings_store import SettingsStore
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap.coordination import settings_store
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.waiting import await_that

@@ -22,7 +22,7 @@ from psycopg.conninfo import make_conninfo
 
 from benchmarks.flow import SKUS, Case, _accept, _order_id, _worker, fresh_database
 from benchmarks.machine import describe
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 ROLES = ("relay", "projector", "intake", "keeper")

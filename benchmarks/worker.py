@@ -9,7 +9,7 @@ import resource
 import signal
 import sys
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.application.support import logs
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices

@@ -15,8 +15,8 @@ import psycopg
 from psycopg import errors as pg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.application.support.deadline import watchdog
 from orderwright.application.support.secret_files import reload_secret
+from orderwright.application.support.socket_deadline import watchdog
 
 Connection = psycopg.Connection[Any]
 

@@ -19,7 +19,7 @@ from orderwright.application.ports.dead_letters import BODY_LIMIT, RejectedMessa
 from orderwright.application.ports.messaging import Consumer, Inbound
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
-from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailable
 
 log = structlog.get_logger()

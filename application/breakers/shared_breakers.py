@@ -36,13 +36,13 @@ from orderwright.application.breakers.model import (
     State,
     Trip,
 )
-from orderwright.application.breakers.outliers import outliers
-from orderwright.application.breakers.retry_restoration import (
+from orderwright.application.breakers.outage_retry_exemption import (
     ExcludeOutageTime,
     OutageCredits,
     RestoreAttempts,
     no_outage_credit,
 )
+from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.support.greenlets import run_blocking
 from orderwright.application.support.randomness import default_rng

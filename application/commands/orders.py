@@ -17,7 +17,7 @@ from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
-from orderwright.domain.process import OrderView, outside_payments
+from orderwright.domain.process import OrderView, non_gateway_refunds
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.values import Address, Money
 
@@ -74,7 +74,7 @@ class CancelOrder(OrderCommand):
     def effect(self, change: Transition) -> Effect:
         view, units = change.before, self._requested(change.before)
         pending = by_line(view.order.cancelling_units)
-        owed = outside_payments.unused(view, pending + units) - outside_payments.unused(view, pending)
+        owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
         is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
         return replace(
             money_effects.of_cancellation(view, units, is_final=is_final),

@@ -1,7 +1,7 @@
 """Dead-letter queue (DLQ) management: inspect, retry, edit, discard, restore and resolve failed jobs and messages."""
 
+from orderwright.application.dead_letters.action_types import Outcome
 from orderwright.application.dead_letters.bulk_actions import Redrive, RedriveProgress
-from orderwright.application.dead_letters.decision import Outcome
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.dead_letters.filters import parse_filter
 from orderwright.application.dead_letters.manager import DeadLetterManager

@@ -11,7 +11,7 @@ from datetime import datetime
 from time import monotonic
 from typing import Protocol
 
-from orderwright.application.dead_letters.decision import Outcome
+from orderwright.application.dead_letters.action_types import Outcome
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, FilterTerm
 
 PAGE_SIZE = 200

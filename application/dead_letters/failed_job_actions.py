@@ -8,7 +8,7 @@ queue, a retry recreates the row in the same transaction.
 from collections.abc import Sequence
 from typing import Any
 
-from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, decision_meta
+from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.store import AppendRequest

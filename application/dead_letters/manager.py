@@ -18,7 +18,7 @@ from msgspec import structs
 
 from orderwright.application.commands.result import EffectChanged
 from orderwright.application.dead_letters import failed_job_actions, message_actions
-from orderwright.application.dead_letters.decision import DecisionContext, Operator, Outcome, Plan
+from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Outcome, Plan
 from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
 from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.dead_letters.resolution_instructions import advice, history_of

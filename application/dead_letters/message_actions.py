@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any
 
-from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, decision_meta
+from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.ports.store import AppendRequest

@@ -1,6 +1,6 @@
 """Build the history of a dead letter (a failed job or rejected message) and instructions for resolving it."""
 
-from orderwright.application.dead_letters.decision import DecisionContext
+from orderwright.application.dead_letters.action_types import DecisionContext
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain import process as processes

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from orderwright.application.doctor import snapshots
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.diagnosis import OrderDiagnosis
+from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import Difference
 from orderwright.application.reconcile.stock import reconcile_stock

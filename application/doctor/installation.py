@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding, State
-from orderwright.application.ports.diagnosis import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
+from orderwright.application.ports.health_queries import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
 from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.projections.read_models import ProjectionStatus

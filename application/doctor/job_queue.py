@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.model import State
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.diagnosis import JobDiagnosis
-from orderwright.application.settings.live import EffectiveSettings
+from orderwright.application.ports.health_queries import JobDiagnosis
+from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.jobs import Step
 
 if TYPE_CHECKING:
-    from orderwright.application.breakers.control import BreakerControl
+    from orderwright.application.breakers.operator_actions import BreakerControl
 
 MAX_OVERDUE_S = 60.0
 MAX_LISTED = 10

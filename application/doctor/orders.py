@@ -9,7 +9,7 @@ from itertools import islice
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders
-from orderwright.application.ports.diagnosis import OrderDiagnosis
+from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.process import Policy

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.diagnosis import HTTP_API_ROLES, ServerDiagnosis, ServerLoad
+from orderwright.application.ports.health_queries import HTTP_API_ROLES, ServerDiagnosis, ServerLoad
 
 LONG_TRANSACTION_S = 60.0
 MAX_CONNECTION_USAGE = 0.9

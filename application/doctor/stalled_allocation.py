@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.diagnosis import JobDiagnosis
-from orderwright.application.settings.live import EffectiveSettings
+from orderwright.application.ports.health_queries import JobDiagnosis
+from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.jobs import Step
 
 STALL_AFTER_S = 60.0

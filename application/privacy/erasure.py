@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
 
-from orderwright.application.dead_letters.decision import Operator
+from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.dead_letters import DeadLetterStore
 from orderwright.application.ports.store import EventReader
 from orderwright.application.privacy.dead_letter_search import dead_letters_mentioning
+from orderwright.application.privacy.encryption_key_lookup import CustomerMatch, Keys
 from orderwright.application.privacy.erasure_log import ErasureLog
-from orderwright.application.privacy.key_lookup import CustomerMatch, Keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention import money_owed

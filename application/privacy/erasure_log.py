@@ -16,7 +16,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Protocol
 
-from orderwright.application.privacy.key_lookup import CustomerMatch
+from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.domain.errors import Misconfigured
 
 _OWNER = "forgotten"

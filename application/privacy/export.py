@@ -7,8 +7,8 @@ from orderwright.application.ports.dead_letters import DeadLetterStore
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import EventReader
 from orderwright.application.privacy.dead_letter_search import dead_letters_mentioning
+from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.application.privacy.erasure import Orders
-from orderwright.application.privacy.key_lookup import CustomerMatch
 from orderwright.application.queries.event_view import display_data
 from orderwright.domain.id_encoding import decode_id
 

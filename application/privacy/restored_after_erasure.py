@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.privacy.encryption_key_lookup import CustomerMatch, Keys
 from orderwright.application.privacy.erasure import Orders
 from orderwright.application.privacy.erasure_log import ErasureLog
-from orderwright.application.privacy.key_lookup import CustomerMatch, Keys
 
 BATCH_SIZE = 1_000
 

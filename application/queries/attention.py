@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from orderwright.application.breakers.control import BreakerControl, BreakerView
 from orderwright.application.breakers.model import State
+from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.job_queue_repair import recovery_commands
 from orderwright.application.projections.read_models import AttentionRow, ProjectionStatus, ReadModels

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
-from orderwright.application.breakers.control import BreakerControl
+from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.projections.read_models import Decision, ReadModels
 from orderwright.application.settings.editor import SettingsEditor, format_differences
 from orderwright.domain.id_encoding import decode_id

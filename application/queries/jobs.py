@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from orderwright.application.engine.job_queue_repair import Progress, StuckOrder, audit
-from orderwright.application.ports.diagnosis import JobCounts, JobDiagnosis, OrderDiagnosis
+from orderwright.application.ports.health_queries import JobCounts, JobDiagnosis, OrderDiagnosis
 from orderwright.application.ports.store import QueryStore
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Policy

@@ -5,17 +5,17 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Any
 
-from orderwright.application.breakers.control import BreakerControl
+from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.order_runner import view_of
-from orderwright.application.ports.diagnosis import JobDiagnosis
 from orderwright.application.ports.encryption import Decryptor, KeyStore
+from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.projections.order_timeline import summarize
 from orderwright.application.queries.event_view import display_data, redacted
-from orderwright.application.queries.history import AsOf, check_position, includes
 from orderwright.application.queries.order_status import BlockingReason, describe_holds, describe_status
+from orderwright.application.queries.point_in_time import AsOf, check_position, includes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id

@@ -13,7 +13,7 @@ from orderwright.domain.process.jobs import RunRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 if TYPE_CHECKING:
-    from orderwright.application.breakers.control import BreakerView
+    from orderwright.application.breakers.operator_actions import BreakerView
 
 OVERDUE_AFTER = timedelta(minutes=1)
 """Healthy workers claim a due job well within this time."""

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from orderwright.application.breakers.control import BreakerView
+from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
 from orderwright.application.ports.store import QueryStore

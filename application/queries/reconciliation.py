@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.reconcile.event_pages import Progress
-from orderwright.application.reconcile.payment_export import ExportReconciler
+from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.payments import PaymentReconciler
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
 from orderwright.application.reconcile.stock import reconcile_stock

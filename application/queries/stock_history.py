@@ -6,7 +6,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, get_args
 
 from orderwright.application.projections.read_models import StockRow
-from orderwright.application.queries.history import (
+from orderwright.application.queries.point_in_time import (
     AsOf,
     HistoryStore,
     check_position,

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from orderwright.application.queries.history import HistoryStore
+from orderwright.application.queries.point_in_time import HistoryStore
 from orderwright.application.reports.payments import PaymentRow, payment_rows
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.shipments import ShipmentRow, shipment_rows

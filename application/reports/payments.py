@@ -11,7 +11,7 @@ from decimal import Decimal
 from typing import Any, NamedTuple, get_args
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.queries.history import HistoryStore, read_history
+from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain import payment as payments
 from orderwright.domain.id_encoding import decode_id

@@ -6,7 +6,7 @@ from datetime import date
 from typing import NamedTuple
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.queries.history import HistoryStore, read_history
+from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.id_encoding import decode_id

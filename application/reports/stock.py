@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import NamedTuple
 
-from orderwright.application.queries.history import HistoryStore, read_history
+from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.queries.stock_history import MOVEMENTS, warehouse_and_sku
 from orderwright.application.reports.period import Period
 from orderwright.domain.id_encoding import decode_id

@@ -16,7 +16,7 @@ from pydantic import ValidationError
 
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.submission.card_detection import find_card
-from orderwright.application.submission.duplicate_keys import has_duplicate_keys
+from orderwright.application.submission.duplicate_json_keys import has_duplicate_keys
 from orderwright.application.submission.errors import (
     CARD_DATA,
     ROOT,

@@ -27,7 +27,7 @@ from orderwright.domain.process.order_view import (
     stock_stream,
 )
 from orderwright.domain.process.pending_calls import awaited, is_open
-from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.process.scheduling import (
     AUTHORIZATION,
     LIST_RECHECK,

@@ -12,7 +12,7 @@ from msgspec import Struct
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.process import outside_payments
+from orderwright.domain.process import non_gateway_refunds
 from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import parcel_value, units_by_line
 from orderwright.domain.process.events import Debt
@@ -92,7 +92,7 @@ def order_items(view: OrderView) -> list[Item]:
 def money_owed(view: OrderView) -> list[Item]:
     """Return what the shop owes and no worker will pay."""
     payers = " / ".join(part.by for part in require_placed(view).settled)
-    outside = outside_payments.unused(view) + outside_payments.refunded(view)
+    outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
     overpaid, refund = balance(view).overpaid, "Refund that amount, or pay it another way and record it as settled."
     return [
         *_failed_refunds(view),

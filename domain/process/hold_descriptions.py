@@ -4,8 +4,8 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
-from orderwright.domain.process.forecast import funding, to_charge
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.payment_forecast import funding, to_charge
 from orderwright.domain.values import Money
 
 

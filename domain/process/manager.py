@@ -17,7 +17,7 @@ from orderwright.domain.process.order_view import (
     OrderView,
 )
 from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.process.scheduling import desired_runs
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 

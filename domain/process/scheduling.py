@@ -30,7 +30,7 @@ from orderwright.domain.process.order_view import (
     payment_stream,
 )
 from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.processing_settings import Policy
 
 
 class Template:

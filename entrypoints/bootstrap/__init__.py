@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.broker_admin import broker_definitions
     from orderwright.entrypoints.bootstrap.process_config import settings_of
     from orderwright.entrypoints.bootstrap.projections import Projections
-    from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
+    from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
     from orderwright.entrypoints.bootstrap.runtime import Runtime
     from orderwright.entrypoints.bootstrap.schema import Migrations, migration_sql
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind
@@ -46,7 +46,7 @@ __getattr__ = loader(
         "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),
         "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
-        "entrypoints.bootstrap.queues": ("DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"),
+        "entrypoints.bootstrap.queue_names": ("DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"),
         "entrypoints.bootstrap.runtime": ("Runtime",),
         "entrypoints.bootstrap.schema": ("Migrations", "migration_sql"),
         "entrypoints.bootstrap.projections": ("Projections",),

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from orderwright.application.settings.model import Settings
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.runtime import Runtime
 from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget

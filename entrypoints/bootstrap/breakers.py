@@ -4,14 +4,14 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from datetime import datetime
 
-from orderwright.application.breakers.control import BreakerControl
 from orderwright.application.breakers.model import BreakerStore
+from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.breakers.rate_limiter import CallRates
 from orderwright.application.breakers.shared_breakers import FleetBreakers
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.process.jobs import Step
-from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
+from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database

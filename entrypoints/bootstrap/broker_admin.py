@@ -10,7 +10,7 @@ from orderwright.application.support.text_files import read_text
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.messaging import Messaging
-from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
+from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import Definitions, definitions, role_permissions
 from orderwright.infrastructure.messaging.wakeups import queue_of

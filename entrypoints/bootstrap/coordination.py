@@ -15,7 +15,7 @@ from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
 from orderwright.application.ports.leases import LeaseRow, LeaseStore
 from orderwright.application.ports.settings_store import SettingsStore
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.process_config import default_name
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.leases import PostgresLeases
@@ -24,8 +24,8 @@ from orderwright.infrastructure.postgres.settings_store import PostgresSettings
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from orderwright.infrastructure.etcd.address import EtcdConfig
     from orderwright.infrastructure.etcd.client import Etcd
+    from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 
 
@@ -90,7 +90,7 @@ def etcd_settings(settings: Settings) -> "EtcdSettings":
 
 def etcd_identity(settings: Settings) -> str:
     """Identify the cluster and key prefix, independently of endpoint order and TLS."""
-    from orderwright.infrastructure.etcd.address import parse_url
+    from orderwright.infrastructure.etcd.connection_settings import parse_url
 
     endpoints, _ = parse_url(settings.coordination_url or "")
     return f"{','.join(sorted(map(str, endpoints)))}/{settings.etcd_prefix}"
@@ -128,7 +128,7 @@ def etcd(settings: Settings) -> "Etcd":
 
 
 def _access(settings: Settings) -> "EtcdConfig":
-    from orderwright.infrastructure.etcd.address import access
+    from orderwright.infrastructure.etcd.connection_settings import access
 
     password = settings.etcd_password
     return access(

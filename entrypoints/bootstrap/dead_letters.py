@@ -5,12 +5,12 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
-from orderwright.entrypoints.bootstrap.queues import INTAKE_QUEUE, QUEUES
+from orderwright.entrypoints.bootstrap.queue_names import INTAKE_QUEUE, QUEUES
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups

@@ -9,15 +9,15 @@ from orderwright.application.doctor import (
     full_scan,
     installation,
     job_queue,
-    live_settings,
     orders,
     postgres_safety,
     read_models,
+    runtime_settings,
     stalled_allocation,
     webhooks,
 )
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.queries import attention_checks
+from orderwright.application.queries import attention_health_findings
 from orderwright.entrypoints.bootstrap.runtime import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
 
@@ -43,7 +43,9 @@ def health_checks(
             runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]
         ),
         etcd_epochs=lambda: etcd.epochs(runtime.coordination.epoch_status()),
-        settings=lambda: live_settings.examine(runtime.live_settings, uses_etcd=settings.coordination_url is not None),
+        settings=lambda: runtime_settings.examine(
+            runtime.live_settings, uses_etcd=settings.coordination_url is not None
+        ),
         replica=lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
         projections=lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
         order_rows=lambda: [
@@ -63,7 +65,7 @@ def health_checks(
             silence_s=settings.parcel_overdue_after_s,
             verify_all=verify_all,
         ),
-        attention=lambda: attention_checks.examine(runtime.queries.attention),
+        attention=lambda: attention_health_findings.examine(runtime.queries.attention),
         audit=lambda: orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
         full_scan=lambda: full_scan.examine(
             storage.store(),

@@ -5,7 +5,7 @@ from urllib.parse import quote, urlencode
 
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import Storage
 

@@ -5,9 +5,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from orderwright.application.engine.wakeups import SendWakeUps, best_effort
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, QUEUES
+from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, QUEUES
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeups import WakeUps

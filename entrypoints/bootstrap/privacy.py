@@ -4,18 +4,18 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
 from orderwright.infrastructure.serialization import codec
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.dead_letters.decision import Operator
+    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.privacy.encryption_key_lookup import CustomerFinder, CustomerMatch
     from orderwright.application.privacy.erasure import Eraser
     from orderwright.application.privacy.erasure_log import ErasureLog
     from orderwright.application.privacy.export import Export
-    from orderwright.application.privacy.key_lookup import CustomerFinder, CustomerMatch
 
 ERASURE_LOG_FILE = "forgotten.jsonl"
 CATCH_UP_S = 30.0
@@ -31,7 +31,7 @@ class Customers:
 
     def finder(self) -> "CustomerFinder":
         """Create the lookup for customer keys."""
-        from orderwright.application.privacy.key_lookup import CustomerFinder
+        from orderwright.application.privacy.encryption_key_lookup import CustomerFinder
 
         storage = self._storage
         return CustomerFinder(keys=storage.person_keys(), key_store=storage.key_store(), store=storage.store())

@@ -9,8 +9,8 @@ from typing import Literal
 
 from orderwright.application.breakers.model import Limits
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
-from orderwright.application.settings.live import EffectiveSettings
-from orderwright.application.settings.model import Settings, load
+from orderwright.application.settings.runtime_settings import EffectiveSettings
+from orderwright.application.settings.startup_settings import Settings, load
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.process import Policy
 from orderwright.domain.process.jobs import Step

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.settings.live import EffectiveSettings
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.settings.runtime_settings import EffectiveSettings
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.process.jobs import Step
+from orderwright.entrypoints.bootstrap.adapter_selection import payment_validator
 from orderwright.entrypoints.bootstrap.durability import log_durability
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
-from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE
-from orderwright.entrypoints.bootstrap.services import payment_validator
+from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.entrypoints.bootstrap.worker_process import WorkerRole, worker_role
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender

@@ -14,15 +14,15 @@ from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import AppendListener
 from orderwright.application.projections.projection import Projection, instantiate
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres import projections
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models
 from orderwright.infrastructure.postgres.projections.diff import TableDiff, diff
 from orderwright.infrastructure.postgres.projections.install import drop, install
-from orderwright.infrastructure.postgres.projections.models import READ_MODELS, RETIRED_NAMES, read_models
 from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
 from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume
-from orderwright.infrastructure.postgres.projections.switch import RolledBack, rollback
+from orderwright.infrastructure.postgres.projections.table_swap import RolledBack, rollback
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.projector.replay import Replay
 

@@ -5,11 +5,11 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
-from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.process_config import policy
+from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
     from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
-    from orderwright.application.queries.history import HistoryStore
     from orderwright.application.queries.jobs import JobQuery
     from orderwright.application.queries.order_detail import OrderDetailQuery
     from orderwright.application.queries.order_list import OrderListQuery
     from orderwright.application.queries.pick_list import PickListQuery
     from orderwright.application.queries.pipeline_overview import PipelineQuery
+    from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.queries.reconciliation import ReconciliationQuery
     from orderwright.application.queries.stock import StockQuery
 

@@ -13,7 +13,7 @@ from orderwright.infrastructure.postgres.projections.queries import ReadModelQue
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from orderwright.application.settings.model import Settings
+    from orderwright.application.settings.startup_settings import Settings
 
 T = TypeVar("T")
 log = structlog.get_logger()

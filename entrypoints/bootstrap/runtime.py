@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.ports.event_feed import EventFeed
-from orderwright.application.settings.model import Settings
-from orderwright.application.support.health import Heartbeat, NullHeartbeat
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.support.heartbeat_probes import Heartbeat, NullHeartbeat
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap import process_config
 from orderwright.entrypoints.bootstrap.alerts import Alerts
@@ -15,12 +15,12 @@ from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
 from orderwright.entrypoints.bootstrap.broker_admin import BrokerAdmin
 from orderwright.entrypoints.bootstrap.coordination import Coordination
 from orderwright.entrypoints.bootstrap.dead_letters import dead_letter_manager
-from orderwright.entrypoints.bootstrap.gateway import Gateway
-from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
+from orderwright.entrypoints.bootstrap.external_services import Gateway
 from orderwright.entrypoints.bootstrap.maintenance import Maintenance
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.privacy import Customers
 from orderwright.entrypoints.bootstrap.queries import Queries
+from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.entrypoints.bootstrap.webhooks import Webhooks
 

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.diagnosis import PoolerStatus
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
-from orderwright.application.settings.model import Settings
+from orderwright.application.ports.health_queries import PoolerStatus
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.durability import require_durability

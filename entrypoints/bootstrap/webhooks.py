@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from orderwright.application.ports.webhooks import WebhookEvent
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.storage import Storage
@@ -56,7 +56,7 @@ class Webhooks:
         """Return the Stripe adapter, or None with another payment service. Raises `Misconfigured`."""
         if self._settings.payment_service != "stripe":
             return None
-        from orderwright.entrypoints.bootstrap.services import stripe_of
+        from orderwright.entrypoints.bootstrap.adapter_selection import stripe_of
 
         return stripe_of(self._settings, self._exit_stack, self._storage.store().payment_bindings)
 

@@ -11,14 +11,14 @@ from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
 from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
 from orderwright.application.ports.messaging import Consumer, Inbound, Publisher
-from orderwright.application.settings.live import EffectiveSettings
+from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.application.support.gc_tuning import tune_gc
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, worker_settings
-from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE
+from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
@@ -26,9 +26,9 @@ from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
 from orderwright.infrastructure.messaging.wakeups import queue_of
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
+from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
-from orderwright.workers.step_worker.wakeup_queues import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
 
 if TYPE_CHECKING:

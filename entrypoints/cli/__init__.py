@@ -27,7 +27,7 @@ def main() -> None:
 
 
 def _health() -> int:
-    from orderwright.application.support.health import main as check_health
+    from orderwright.application.support.heartbeat_probes import main as check_health
 
     return check_health(sys.argv[2:])
 

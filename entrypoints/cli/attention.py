@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.change_options import DryRun, Key, checked_id, execute
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute
 
 if TYPE_CHECKING:
     from orderwright.application.queries.attention import AttentionItem

@@ -13,8 +13,8 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 
 if TYPE_CHECKING:
-    from orderwright.application.breakers.control import BreakerView
     from orderwright.application.breakers.model import State
+    from orderwright.application.breakers.operator_actions import BreakerView
 
 app = group("breakers", "Inspect and override the circuit breakers of external services.")
 

@@ -25,7 +25,7 @@ from orderwright.entrypoints.cli.output import Format, Row, emit_object, emit_ro
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from orderwright.application.settings.model import Settings
+    from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
 
 PANEL = "Settings"
@@ -74,7 +74,7 @@ class Cli:
     @cached_property
     def loaded(self) -> "tuple[Settings, dict[str, str]]":
         """The settings and the origin of each."""
-        from orderwright.application.settings.model import load
+        from orderwright.application.settings.startup_settings import load
 
         return load(self.flags, file=self.config, warn=lambda message: self.echo(f"orderwright: warning: {message}"))
 
@@ -97,7 +97,7 @@ class Cli:
 
         On a terminal, commands that print data default to the warning level.
         """
-        from orderwright.application.settings.model import misspelled_variables
+        from orderwright.application.settings.startup_settings import misspelled_variables
         from orderwright.application.support import logs
 
         for name, suggestion in misspelled_variables().items():

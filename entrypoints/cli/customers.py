@@ -14,8 +14,8 @@ from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:
+    from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
     from orderwright.application.privacy.erasure import Eraser
-    from orderwright.application.privacy.key_lookup import CustomerMatch
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("customers", "Export or erase personal data (GDPR), and manage its encryption.")

@@ -23,7 +23,7 @@ from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
-    from orderwright.application.dead_letters.decision import Operator
+    from orderwright.application.dead_letters.action_types import Operator
     from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 
 Selection = Annotated[
@@ -238,6 +238,6 @@ def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState 
 
 def current_operator(reason: str) -> "Operator":
     """Return the current user as an operator with this reason. Raises `Usage` if the reason is empty."""
-    from orderwright.application.dead_letters.decision import Operator
+    from orderwright.application.dead_letters.action_types import Operator
 
     return Operator(by=current_actor(), reason=required_reason(reason))

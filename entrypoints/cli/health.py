@@ -8,14 +8,16 @@ from typing import Annotated
 
 import typer
 
-from orderwright.application.support import health
+from orderwright.application.support import heartbeat_probes
 from orderwright.entrypoints.cli.app import group
 
 app = group("health", "Liveness and readiness probes. They read a heartbeat file and open no connections.")
 
 RuntimeDir = Annotated[
     Path | None,
-    typer.Option("--runtime-dir", help=f"heartbeat directory (env {health.RUNTIME_DIR_VARIABLE})", show_default=False),
+    typer.Option(
+        "--runtime-dir", help=f"heartbeat directory (env {heartbeat_probes.RUNTIME_DIR_VARIABLE})", show_default=False
+    ),
 ]
 
 
@@ -32,4 +34,4 @@ def ready(runtime_dir: RuntimeDir = None) -> None:
 
 
 def _run_probe(probe: str, directory: Path | None) -> None:
-    raise typer.Exit(health.main([probe, *(["--runtime-dir", str(directory)] if directory else [])]))
+    raise typer.Exit(heartbeat_probes.main([probe, *(["--runtime-dir", str(directory)] if directory else [])]))

@@ -13,13 +13,21 @@ import typer
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.process.jobs import RunKey
-from orderwright.entrypoints.cli.bulk import execute_rows
-from orderwright.entrypoints.cli.change_options import DryRun, Key, Note, checked_id, execute, parse_lines, report
+from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId, app
+from orderwright.entrypoints.cli.write_command_options import (
+    DryRun,
+    Key,
+    Note,
+    checked_id,
+    execute,
+    parse_lines,
+    report,
+)
 
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler

@@ -16,12 +16,12 @@ from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import run_row
-from orderwright.entrypoints.cli.order_details import format_details
+from orderwright.entrypoints.cli.order_field_formatting import format_details
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
-    from orderwright.application.queries.history import AsOf
     from orderwright.application.queries.order_detail import OrderEvent
+    from orderwright.application.queries.point_in_time import AsOf
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("orders", "Inspect, hold, change and cancel orders.")

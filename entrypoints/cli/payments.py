@@ -6,13 +6,21 @@ import typer
 
 from orderwright.domain.payment.events import RefundReason
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.change_options import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId
+from orderwright.entrypoints.cli.write_command_options import (
+    DryRun,
+    Key,
+    Note,
+    checked_id,
+    execute,
+    parse_lines,
+    report,
+)
 
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
 

@@ -38,7 +38,7 @@ def get(
     cli: Cli, name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="setting name (default: all)")] = None
 ) -> None:
     """Show each live setting with its value, source and last change."""
-    from orderwright.application.settings.live import setting_descriptions
+    from orderwright.application.settings.runtime_settings import setting_descriptions
 
     names = setting_descriptions()
     if name is not None and name not in names:

@@ -11,13 +11,13 @@ from orderwright.application.csv_import import StockRow, StockTable, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.bulk import execute_rows
-from orderwright.entrypoints.cli.change_options import DryRun, Key, checked_id, report
+from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
 from orderwright.entrypoints.cli.ids import parse_id
 from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from io import FileIO
 
     from orderwright.application.intake.accept import Intake
-    from orderwright.application.intake.parallel import ProcessPool
+    from orderwright.application.intake.parallel_submit import ProcessPool
     from orderwright.application.intake.submit import SubmitSettings
     from orderwright.application.intake.submit_report import RejectedLine, SubmitReport
 
@@ -52,7 +52,7 @@ def submit(
 
     Exit codes: 0 all accepted, 4 some accepted, 1 none accepted, 5 database unreachable, 130 interrupted.
     """
-    from orderwright.application.intake.parallel import submit_parallel
+    from orderwright.application.intake.parallel_submit import submit_parallel
     from orderwright.application.intake.submit import SubmitSettings, submit_lines
     from orderwright.application.intake.submit_report import exit_code
     from orderwright.entrypoints.bootstrap import processes
@@ -87,7 +87,7 @@ def _is_large(source: "FileIO") -> bool:
 
 
 def _process_pool(cli: Cli, settings: "SubmitSettings") -> "AbstractContextManager[ProcessPool | None]":
-    from orderwright.application.intake.parallel import ProcessPool, process_count
+    from orderwright.application.intake.parallel_submit import ProcessPool, process_count
     from orderwright.entrypoints.bootstrap import Runtime, processes
 
     @contextmanager

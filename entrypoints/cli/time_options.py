@@ -28,7 +28,7 @@ def parse_time_option(cli: Cli, text: str, option: str, *, end_of_day: bool = Fa
 
 def parse_as_of_option(cli: Cli, text: str) -> int | datetime:
     """Parse `--as-of` into an event position or a time. Raises `Usage`."""
-    from orderwright.application.queries.history import parse_as_of
+    from orderwright.application.queries.point_in_time import parse_as_of
 
     try:
         return parse_as_of(text, cli.settings.zone, field="--as-of")

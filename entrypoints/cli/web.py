@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.process_commands import WORKER_OPTIONS, Role, WithParent, serve
 
 if TYPE_CHECKING:
-    from orderwright.application.support.health import HeartbeatPort
+    from orderwright.application.support.heartbeat_probes import HeartbeatPort
     from orderwright.entrypoints.bootstrap import Runtime
 
 

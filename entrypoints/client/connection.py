@@ -2,7 +2,7 @@
 
 import logging
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 log = logging.getLogger("orderwright")  # prints warnings to standard error unless the program configures logging

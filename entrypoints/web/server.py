@@ -19,7 +19,7 @@ from waitress import wasyncore
 from waitress.channel import HTTPChannel
 from waitress.server import TcpWSGIServer
 
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:

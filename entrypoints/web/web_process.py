@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Response
 
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.aliases import PATH_PREFIXES
 from orderwright.entrypoints.web.dashboard import application

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.os_account import Account
-from orderwright.infrastructure.embedded.processes import Process, find_process
+from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
 from orderwright.infrastructure.embedded.waiting import wait_until
 
 LONGEST_SOCKET_PATH = 103  # the limit on macOS; Linux allows 107 bytes

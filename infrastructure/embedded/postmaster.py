@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from orderwright.infrastructure.embedded.layout import Layout
-from orderwright.infrastructure.embedded.processes import Process, find_process
+from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

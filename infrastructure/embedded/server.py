@@ -34,8 +34,8 @@ from orderwright.infrastructure.embedded.launch import (
 )
 from orderwright.infrastructure.embedded.layout import Layout
 from orderwright.infrastructure.embedded.os_account import Account, choose_account
+from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster
-from orderwright.infrastructure.embedded.processes import find_process
 from orderwright.infrastructure.embedded.waiting import wait_until
 
 SOCKET_PORT = 5432  # without TCP, only used in the socket's file name

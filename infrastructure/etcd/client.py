@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from orderwright.infrastructure.etcd.address import EtcdConfig
+from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import (
     Json,
     KvResult,

@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.etcd.address import EtcdConfig
+from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
 from orderwright.infrastructure.tls_warning import warn_if_remote
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from orderwright.application.ports.etcd_status import ClusterStatus, MemberStatus
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.etcd.address import EtcdConfig
 from orderwright.infrastructure.etcd.client import Etcd
+from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import Json, int_field
 from orderwright.infrastructure.etcd.transport import PermissionDenied
 

@@ -21,7 +21,7 @@ from urllib3.exceptions import TimeoutError as Timeout
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.etcd.address import Endpoint, EtcdConfig
+from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import Json, Reply
 
 ATTEMPT_TIMEOUT_S = 1.0

@@ -22,8 +22,8 @@ from typing import Any
 
 import httptools
 
-from orderwright.application.support.deadline import Deadline
 from orderwright.application.support.greenlets import READABLE, WRITABLE, wait_until_ready
+from orderwright.application.support.socket_deadline import Deadline
 from orderwright.infrastructure.gateways.proxy import Proxy
 
 MAX_HEADER_BYTES = 131_072

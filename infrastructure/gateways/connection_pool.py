@@ -14,8 +14,8 @@ from threading import BoundedSemaphore, Lock
 from time import monotonic
 from urllib.parse import urlsplit
 
-from orderwright.application.support.deadline import Watchdog, watchdog
 from orderwright.application.support.greenlets import run_blocking
+from orderwright.application.support.socket_deadline import Watchdog, watchdog
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
 from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
 from orderwright.infrastructure.gateways.proxy import proxy_for

@@ -11,7 +11,7 @@ from typing import NoReturn, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
-from orderwright.infrastructure.gateways.card_numbers import CARD_NUMBER, mask_card_numbers
+from orderwright.infrastructure.gateways.card_number_masking import CARD_NUMBER, mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.responses import Problem
 

@@ -13,7 +13,7 @@ from orderwright.domain import id_encoding, outside
 from orderwright.domain.payment import Operation
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
 from orderwright.domain.values import Money, Units
-from orderwright.infrastructure.gateways.card_numbers import mask_card_numbers, reject_card_number
+from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
 
 Text = Annotated[str, Field(min_length=1, max_length=200), AfterValidator(reject_card_number)]

@@ -14,7 +14,7 @@ from typing import Any
 import psycopg
 from psycopg import sql
 
-from orderwright.application.support.deadline import watchdog
+from orderwright.application.support.socket_deadline import watchdog
 from orderwright.infrastructure.messaging.connection import BrokerTimeout
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres_failover import (

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from orderwright.application.ports.diagnosis import (
+from orderwright.application.ports.health_queries import (
     HTTP_API_ROLES,
     JobCounts,
     OpenAuthorization,

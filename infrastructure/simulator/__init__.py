@@ -6,7 +6,7 @@ responding, and tests can compare those records with Orderwright's event log. It
 such as lost responses.
 """
 
-from orderwright.infrastructure.simulator.behavior import Behavior, Faults, Latency
 from orderwright.infrastructure.simulator.server import SimulatorConfig, serve
+from orderwright.infrastructure.simulator.settings import Behavior, Faults, Latency
 
 __all__ = ["Behavior", "Faults", "Latency", "SimulatorConfig", "serve"]

@@ -7,9 +7,9 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.ledger import LedgerInUse
 from orderwright.infrastructure.simulator.server import SimulatorConfig, serve
+from orderwright.infrastructure.simulator.settings import Behavior
 
 
 def main(arguments: list[str] | None = None) -> int:

@@ -13,11 +13,11 @@ from collections.abc import Callable, Mapping, Sequence
 import orjson
 import structlog
 
-from orderwright.infrastructure.simulator.behavior import FAULTS_BEFORE_EXECUTION, Behavior, Fault, Operation
 from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
 from orderwright.infrastructure.simulator.idempotency import IdempotencyRecord, IdempotencyStore
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
+from orderwright.infrastructure.simulator.settings import FAULTS_BEFORE_EXECUTION, Behavior, Fault, Operation
 
 log = structlog.get_logger(__name__)
 

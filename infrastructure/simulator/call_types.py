@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any
 
-from orderwright.infrastructure.simulator.behavior import Fault, Operation
 from orderwright.infrastructure.simulator.request_bodies import Body
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
+from orderwright.infrastructure.simulator.settings import Fault, Operation
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from threading import Lock
 
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.call_types import Call, Reply
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.router import Request, Router
+from orderwright.infrastructure.simulator.settings import Behavior
 
 
 class EmbeddedSimulator:

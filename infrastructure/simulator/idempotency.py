@@ -8,9 +8,9 @@ simulated completion time. The key's lifetime counts from that time.
 
 from typing import NamedTuple
 
-from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.call_types import Mutation, StatusLookup
 from orderwright.infrastructure.simulator.ledger import Ledger, Row
+from orderwright.infrastructure.simulator.settings import Behavior
 
 
 class IdempotencyRecord(NamedTuple):

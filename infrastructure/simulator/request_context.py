@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import blake2b
 
-from orderwright.infrastructure.simulator.behavior import Behavior, random_fraction
 from orderwright.infrastructure.simulator.ledger import Ledger
+from orderwright.infrastructure.simulator.settings import Behavior, random_fraction
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

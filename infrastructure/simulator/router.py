@@ -24,7 +24,6 @@ from pydantic import BaseModel, ValidationError
 
 from orderwright.infrastructure.simulator import carrier, payments, risk_and_email, transaction_list, warehouse
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behavior import Behavior, Operation
 from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_bodies import (
@@ -42,6 +41,7 @@ from orderwright.infrastructure.simulator.request_bodies import (
     Void,
 )
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
+from orderwright.infrastructure.simulator.settings import Behavior, Operation
 
 M = TypeVar("M", bound=BaseModel)
 

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import structlog
 
-from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.call_types import Call, Reply
 from orderwright.infrastructure.simulator.connection import Connection
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.router import Request, Router
+from orderwright.infrastructure.simulator.settings import Behavior
 
 HOST = "127.0.0.1"
 DRAIN_TIMEOUT_S = 10.0

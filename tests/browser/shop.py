@@ -9,7 +9,7 @@ from typing import Any
 import psycopg
 
 from orderwright import OrderProducer
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.e2e.program import Program, order_line
 from tests.servers.simulator import Simulator

@@ -16,7 +16,7 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from tests.chaos.deployment import ROLES, Deployment, DeploymentConfig, start_deployment
 from tests.chaos.fake_providers import FakeProviders, fake_providers
 from tests.chaos.groups import NO_FAULTS, SHORT_TIMEOUTS

@@ -11,7 +11,7 @@ from typing import Any
 import typer.main
 import yaml
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.registry import app
 

@@ -13,7 +13,7 @@ import yaml
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from tests.deploy.manifests import ROOT, is_command, is_setting
 
 COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from tests.deploy.manifests import (
     BASE,
     EXAMPLE,

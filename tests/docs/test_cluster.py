@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from tests.docs.page import ROOT, Page
 from tests.drill.__main__ import main
 from tests.drill.schedule import KINDS

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from tests.docs.page import ROOT, Page, run_script
 from tests.servers.ports import reserve_port
 

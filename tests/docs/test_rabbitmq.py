@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.model import PREFIX, Settings
+from orderwright.application.settings.startup_settings import PREFIX, Settings
 from orderwright.entrypoints.bootstrap import broker_definitions
 from orderwright.entrypoints.bootstrap.broker_admin import read_passwords
 from tests.docs.page import Page, run_script

@@ -12,7 +12,7 @@ from kombu import Connection
 
 from orderwright.application.doctor import installation
 from orderwright.application.ports.messaging import Inbound, Outbound
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
 from orderwright.entrypoints.bootstrap.broker_admin import STEP_QUEUES, read_passwords

@@ -130,7 +130,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M14", "a projection adds totals instead of differences", "flaky_services", "K9 K16"),
         Edit(
-            "infrastructure/postgres/projections/models.py",
+            "infrastructure/postgres/projections/builtin_projections.py",
             "after.get(stage, 0) - before.get(stage, 0)",
             "after.get(stage, 0)",
         ),

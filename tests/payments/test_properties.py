@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from orderwright.application.commands import payments as commands
 from orderwright.domain.process import attention, capture_amounts, payment_sync, steps
-from orderwright.domain.process.steps import sync
+from orderwright.domain.process.steps import payment_sync as sync
 from orderwright.domain.process.steps.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.payments.histories import generate, shrink, violation

@@ -20,7 +20,7 @@ from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import StoreUnavailable
@@ -36,9 +36,9 @@ from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.workers.relay.relay import Relay
+from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
 from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.settings import WorkerSettings
-from orderwright.workers.step_worker.wakeup_queues import WakeUpSource
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.domain.examples import an_order
 from tests.memory.customer_keys import MemoryPersonKeys

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import Any, Protocol
 
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.support.health import HeartbeatPort
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer
 from orderwright.workers.intake.consumer import IntakeConsumer

@@ -4,9 +4,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.gateway import Gateway
+from orderwright.entrypoints.bootstrap.external_services import Gateway
 from tests.infrastructure.gateways.scripted_server import Peer, http_response, scripted_server
 from tests.servers.closed_port import CLOSED_ADDRESS
 

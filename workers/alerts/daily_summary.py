@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from orderwright.application.ports.alerts import AlertChannel
 from orderwright.workers.alerts.emails import render_email
 from orderwright.workers.alerts.scanner import ScanResult
-from orderwright.workers.alerts.state import DAY, AlertEmail, AlertState, record_scan
+from orderwright.workers.alerts.throttling import DAY, AlertEmail, AlertState, record_scan
 
 
 def render_daily_summary(channel: AlertChannel, scan: ScanResult) -> tuple[str, bool]:

@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Mapping
 
 from orderwright.application.doctor import Finding
-from orderwright.application.queries import attention_checks
+from orderwright.application.queries import attention_health_findings
 from orderwright.application.support.logs import printable
-from orderwright.workers.alerts.state import Alert
+from orderwright.workers.alerts.throttling import Alert
 
 ALERTING_WARNINGS = frozenset(
     {
-        *(check.name for check in attention_checks.CHECKS.values()),
+        *(check.name for check in attention_health_findings.CHECKS.values()),
         "dead messages",
         "late parcels",
         "oldest run",

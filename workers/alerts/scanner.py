@@ -10,7 +10,7 @@ from orderwright.application.doctor import Checks, examine
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.alerts.disk_usage import check_disks
 from orderwright.workers.alerts.rules import all_checks_ran, select_alerts
-from orderwright.workers.alerts.state import Alert
+from orderwright.workers.alerts.throttling import Alert
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,11 +18,18 @@ import msgspec
 import structlog
 
 from orderwright.application.ports.alerts import AlertChannel
-from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.workers.alerts.emails import render_email
 from orderwright.workers.alerts.scanner import ScanResult
-from orderwright.workers.alerts.state import AlertEmail, AlertState, due_email, record_scan, record_sent, start_schedule
+from orderwright.workers.alerts.throttling import (
+    AlertEmail,
+    AlertState,
+    due_email,
+    record_scan,
+    record_sent,
+    start_schedule,
+)
 
 if TYPE_CHECKING:
     from orderwright.application.leases.manager import Lease, LeaseManager

@@ -34,7 +34,7 @@ from orderwright.application.submission import (
 )
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
-from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.support.text_files import UnreadableTextError, decode_text
 from orderwright.domain.errors import BrokerUnavailable, IntakeClosed, StoreUnavailable
 from orderwright.workers.intake.replies import ReplySender, can_reply

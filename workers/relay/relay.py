@@ -22,7 +22,7 @@ from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendLis
 from orderwright.application.ports.store import JobQueue
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
-from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.process.jobs import Step

@@ -16,9 +16,9 @@ from orderwright.application.ports.store import JobQueue
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.outside import Request
 from orderwright.domain.process.jobs import RunKey
+from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
 from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox
-from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource
 
 
 class WorkerStore(TransactionalStore, JobQueue, LeaseOwnerRegistry, Protocol):

@@ -19,9 +19,10 @@ import structlog
 from orderwright.application.breakers.interfaces import AllClosed, Breakers, Grants
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
+from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
 from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.lease import WorkerLease
@@ -29,7 +30,6 @@ from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox
 from orderwright.workers.step_worker.service_calls import CallDispatcher, ExternalServices
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
-from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource
 
 log = structlog.get_logger()
 

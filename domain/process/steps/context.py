@@ -25,7 +25,7 @@ from orderwright.domain.process.order_view import (
     payment_stream,
     stock_stream,
 )
-from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import Units
 

@@ -12,10 +12,10 @@ from orderwright.domain.process.steps import (
     manual_responses,
     notifications,
     parcels,
+    payment_sync,
     payments,
     picking,
     refunds,
-    sync,
 )
 from orderwright.domain.process.steps.context import Context, StepResult, parcel_stock
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -220,8 +220,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.SYNC: StepDefinition(
         description="compare the payment with the provider",
         dependency="payment",
-        begin=sync.begin_sync,
-        conclude=sync.conclude_sync,
+        begin=payment_sync.begin_sync,
+        conclude=payment_sync.conclude_sync,
         runs_while_blocked=True,
         failure_blocks_order=False,  # `scheduling` holds back the steps that depend on it
     ),

@@ -13,7 +13,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
-from orderwright.domain.payment.comparison import differences
+from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.balance import refunds_due
 from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value, value_handed_over, value_ordered
@@ -32,7 +32,7 @@ from orderwright.domain.process.steps.context import (
     unexpected_response,
     with_hold,
 )
-from orderwright.domain.process.steps.sync import request_sync
+from orderwright.domain.process.steps.payment_sync import request_sync
 from orderwright.domain.values import Money
 
 

@@ -14,7 +14,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
-from orderwright.domain.process import outside_payments
+from orderwright.domain.process import non_gateway_refunds
 from orderwright.domain.process.balance import refund_limit
 from orderwright.domain.process.capture_amounts import units_by_line
 from orderwright.domain.process.events import OutsideRefundApproved
@@ -30,7 +30,7 @@ from orderwright.domain.process.steps.context import (
     require_placed,
     unexpected_response,
 )
-from orderwright.domain.process.steps.sync import request_sync
+from orderwright.domain.process.steps.payment_sync import request_sync
 from orderwright.domain.values import Money, Units
 
 
@@ -63,7 +63,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     fee = _refundable_shipping(view, placed) if shipping else 0
     owed = 0
     if amount is None:
-        at_gateway, elsewhere = refund_limit(view), outside_payments.refundable(view)
+        at_gateway, elsewhere = refund_limit(view), non_gateway_refunds.refundable(view)
         amount = _price(view, placed, units, fee) if lines or shipping else at_gateway + elsewhere
         if at_gateway < amount <= at_gateway + elsewhere:
             amount, owed = at_gateway, amount - at_gateway
@@ -99,7 +99,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
 
 def refundable_amount(view: OrderView) -> int:
     """Return the amount of a full refund in minor units, including the part that was paid outside the gateway."""
-    return view.payment.most_refundable() + outside_payments.refundable(view)
+    return view.payment.most_refundable() + non_gateway_refunds.refundable(view)
 
 
 def refundable_units(view: OrderView) -> Counter[int]:

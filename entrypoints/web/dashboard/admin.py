@@ -5,7 +5,7 @@ from typing import Any
 from orderwright.application.commands.result import EffectChanged
 from orderwright.application.ports.settings_store import StaleVersion
 from orderwright.application.settings.editor import Values, assign, differences, format_differences, remove
-from orderwright.application.settings.live import setting_descriptions
+from orderwright.application.settings.runtime_settings import setting_descriptions
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.forms import required_reason

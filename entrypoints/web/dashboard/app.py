@@ -15,12 +15,12 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, Orderwright
 from orderwright.entrypoints.web.aliases import current_parameters, current_path
 from orderwright.entrypoints.web.dashboard import rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
+from orderwright.entrypoints.web.dashboard.dependencies import PageContext
 from orderwright.entrypoints.web.dashboard.forms import field_errors
 from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP, Route
-from orderwright.entrypoints.web.dashboard.shared_services import PageContext
 
 if TYPE_CHECKING:
     from _typeshed.wsgi import StartResponse, WSGIEnvironment

@@ -21,7 +21,7 @@ from orderwright.entrypoints.web.dashboard.passwords import verify_password
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 if TYPE_CHECKING:
-    from orderwright.application.settings.model import Settings
+    from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap.web_users import WebUsers
 
 SESSION_COOKIE = "orderwright"

@@ -7,8 +7,8 @@ from typing import Any
 from orderwright.application.commands.command import by_line
 from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
-from orderwright.application.queries.history import parse_as_of
 from orderwright.application.queries.order_detail import OrderDetail
+from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
@@ -18,7 +18,7 @@ from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
 from orderwright.entrypoints.web.dashboard.forms import parse_id
 from orderwright.entrypoints.web.dashboard.order_amounts import payment_records, price_breakdown
-from orderwright.entrypoints.web.dashboard.order_changes import changes
+from orderwright.entrypoints.web.dashboard.order_diff import changes
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.timeline import timeline
 

@@ -7,8 +7,8 @@ from typing import Any
 from werkzeug import Request, Response
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard.dependencies import PageContext
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
-from orderwright.entrypoints.web.dashboard.shared_services import PageContext
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

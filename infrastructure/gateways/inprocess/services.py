@@ -8,8 +8,8 @@ import orjson
 from orderwright.infrastructure.gateways import http
 from orderwright.infrastructure.gateways.inprocess.transport import InProcessTransport
 from orderwright.infrastructure.gateways.router import GatewayRouter
-from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.embedded import EmbeddedSimulator
+from orderwright.infrastructure.simulator.settings import Behavior
 
 
 class InProcessServices:

@@ -6,7 +6,7 @@ The pool never resends a failed email, because the job queue schedules all retri
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 
-from orderwright.application.support.deadline import Deadline, watchdog
+from orderwright.application.support.socket_deadline import Deadline, watchdog
 from orderwright.domain.errors import Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.mail.message import Message

@@ -12,7 +12,7 @@ from base64 import b64encode
 from select import POLLIN, poll
 from time import monotonic
 
-from orderwright.application.support.deadline import Deadline
+from orderwright.application.support.socket_deadline import Deadline
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.connection import Endpoint, open_socket

@@ -4,7 +4,7 @@ from typing import Annotated, Generic, Literal, TypeVar
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
-from orderwright.infrastructure.gateways.card_numbers import mask_card_numbers, reject_card_number
+from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.stripe.secret_key import redact_keys
 
 Id = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(reject_card_number)]

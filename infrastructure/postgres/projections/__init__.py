@@ -4,8 +4,8 @@ The functions that compute rows from events are in `application.projections`. Th
 """
 
 from orderwright.application.projections.read_models import Difference, ProjectionStatus
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, read_models
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, Stopped
-from orderwright.infrastructure.postgres.projections.models import READ_MODELS, read_models
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning, partition
 from orderwright.infrastructure.postgres.projections.projection_status import status
 from orderwright.infrastructure.postgres.projections.projector import PostgresProjector

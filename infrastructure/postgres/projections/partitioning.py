@@ -13,7 +13,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import translate_errors
 from orderwright.infrastructure.postgres.projections import checkpoints
-from orderwright.infrastructure.postgres.projections.models import read_models
+from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.session import connect
 
 

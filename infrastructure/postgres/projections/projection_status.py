@@ -6,7 +6,11 @@ from collections.abc import Iterable
 from orderwright.application.projections.read_models import ProjectionStatus
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.projections.models import READ_MODELS, RETIRED_NAMES, require_known
+from orderwright.infrastructure.postgres.projections.builtin_projections import (
+    READ_MODELS,
+    RETIRED_NAMES,
+    require_known,
+)
 from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
 

@@ -14,9 +14,9 @@ from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.projections import checkpoints
+from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, CatchUp
 from orderwright.infrastructure.postgres.projections.event_pages import page_readers
-from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark

@@ -17,17 +17,17 @@ from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.event_pages import PrefetchingPageReader, page_readers
 from orderwright.infrastructure.postgres.projections.install import install, require_free_names
-from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused, replay_session
 from orderwright.infrastructure.postgres.projections.shadow_tables import (
     BUILD_SCHEMA,
     ShadowTables,
     prepend_search_path,
 )
-from orderwright.infrastructure.postgres.projections.switch import switch
 from orderwright.infrastructure.postgres.projections.table_ddl import translate_ddl_errors
+from orderwright.infrastructure.postgres.projections.table_swap import switch
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 

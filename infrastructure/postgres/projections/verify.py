@@ -13,8 +13,8 @@ from orderwright.application.projections.read_models import Difference
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
-from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated, garbage_collector_paused
 from orderwright.infrastructure.postgres.projections.shadow_tables import TEMP_SCHEMA, ShadowTables, prepend_search_path
 

@@ -1,7 +1,6 @@
 """Fake Checkout Sessions (Stripe's hosted payment page)."""
 
 from orderwright.infrastructure.simulator.stripe import intents
-from orderwright.infrastructure.simulator.stripe.behavior import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import (
     ConfirmIntent,
@@ -9,6 +8,7 @@ from orderwright.infrastructure.simulator.stripe.request_bodies import (
     CreateSession,
     UpdateSession,
 )
+from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 

@@ -5,8 +5,8 @@ The first response for a key is stored for 24 hours, even if it is an error.
 
 from dataclasses import dataclass, replace
 
-from orderwright.infrastructure.simulator.stripe.behavior import DAY_S
 from orderwright.infrastructure.simulator.stripe.errors import ApiError
+from orderwright.infrastructure.simulator.stripe.settings import DAY_S
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,7 +1,6 @@
 """Fake Stripe PaymentIntents: create, confirm, capture (including multicapture) and cancel."""
 
 from orderwright.infrastructure.simulator.stripe import disputes
-from orderwright.infrastructure.simulator.stripe.behavior import Behavior
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
@@ -12,6 +11,7 @@ from orderwright.infrastructure.simulator.stripe.request_bodies import (
     CreateIntent,
     UpdateIntent,
 )
+from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 CANCELLABLE_STATUSES = {"requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"}

@@ -1,9 +1,9 @@
 """Fake Stripe refunds, including delayed refunds and refunds that fail after succeeding."""
 
-from orderwright.infrastructure.simulator.stripe.behavior import Behavior
 from orderwright.infrastructure.simulator.stripe.customers import get_card
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import CreateRefund
+from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 

@@ -15,11 +15,11 @@ from typing import Any
 from pydantic import ValidationError
 
 from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, refunds, routes
-from orderwright.infrastructure.simulator.stripe.behavior import Behavior
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.form_encoding import decode
 from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyStore, Reply
 from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, to_api_error
+from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 from orderwright.infrastructure.simulator.stripe.timers import catch_up
 

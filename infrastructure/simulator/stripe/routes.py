@@ -7,8 +7,8 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from orderwright.infrastructure.simulator.stripe import checkout, customers, disputes, intents, refunds, request_bodies
-from orderwright.infrastructure.simulator.stripe.behavior import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
+from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 _ID = re.compile(r"(?:pi|ch|re|evt|cus|pm|cs|dp)_")

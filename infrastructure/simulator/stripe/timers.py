@@ -1,7 +1,7 @@
 """Apply time-based changes (expiry and settlement) to the fake Stripe objects before each request."""
 
 from orderwright.infrastructure.simulator.stripe import checkout, intents, refunds
-from orderwright.infrastructure.simulator.stripe.behavior import Behavior
+from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.decision import Operator
+from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.dead_letters.filters import parse_filter
 from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, RejectedMessage

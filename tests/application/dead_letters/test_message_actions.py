@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
-from orderwright.application.dead_letters.decision import Operator
+from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore
 from orderwright.domain.dead_letter_events import dead_letter_stream
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused

@@ -7,7 +7,7 @@ import psycopg
 import pytest
 
 from orderwright.application.doctor import snapshots, stalled_allocation
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
 from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime

@@ -15,9 +15,9 @@ from pathlib import Path
 
 import orjson
 
-from orderwright.application.intake import parallel
+from orderwright.application.intake import parallel_submit
 from orderwright.application.intake.accept import Accepted, Outcome
-from orderwright.application.intake.parallel import ProcessPool, submit_parallel
+from orderwright.application.intake.parallel_submit import ProcessPool, submit_parallel
 from orderwright.application.intake.submit import SubmitSettings
 from orderwright.application.submission import OrderSubmission
 from orderwright.domain.errors import StoreUnavailable
@@ -50,7 +50,7 @@ class FileIntake:
                 raise StoreUnavailable("database unavailable")
             case "stop":
                 os.kill(os.getppid(), signal.SIGUSR1)
-                assert parallel._submitter._sequencer.wait(30), "the parent did not stop the submission"
+                assert parallel_submit._submitter._sequencer.wait(30), "the parent did not stop the submission"
             case "orphan":
                 sys.stderr.write(str(os.getpid()))
                 sys.stderr.flush()

@@ -3,7 +3,7 @@
 from pydantic import SecretStr
 
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.submission import FieldError, OrderSubmission
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money

@@ -19,8 +19,8 @@ import structlog
 from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.leases import LeaseLost, LeaseStore, LeaseTaken
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
+from orderwright.infrastructure.etcd.connection_settings import access
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres.database import Connection, connect
 from orderwright.infrastructure.postgres.fencing_tokens import Fences

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from orderwright.application.queries.stock_history import stock_as_of
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain import stock
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process import stock_stream

@@ -6,7 +6,7 @@ from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.application.queries import order_list
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import order_stream

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from orderwright.application.breakers.control import BreakerView
 from orderwright.application.breakers.model import State
+from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.queries.order_status import describe_status
 from orderwright.domain.process.jobs import RunKey, RunRow, Step
 

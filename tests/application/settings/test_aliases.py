@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from orderwright.application.settings.live import LiveSettings
-from orderwright.application.settings.model import ALIASES, load, misspelled_variables
+from orderwright.application.settings.runtime_settings import LiveSettings
+from orderwright.application.settings.startup_settings import ALIASES, load, misspelled_variables
 from orderwright.domain.errors import Misconfigured
 
 RENAMED = [

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from pydantic import SecretStr
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings
 from tests.contracts.settings import put

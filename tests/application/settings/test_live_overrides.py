@@ -7,14 +7,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.ports.settings_store import Revision
-from orderwright.application.settings.live import (
+from orderwright.application.settings.runtime_settings import (
     OVERRIDABLE,
     EffectiveSettings,
     LiveSettings,
     effective,
     validate_overrides,
 )
-from orderwright.application.settings.model import RetrySettings, Settings
+from orderwright.application.settings.startup_settings import RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import Step
 

@@ -9,8 +9,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from orderwright.application.ports.settings_store import Revision, Value
-from orderwright.application.settings.live import EffectiveSettings, effective
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.runtime_settings import EffectiveSettings, effective
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.errors import StoreUnavailable
 from tests.memory.settings_store import MemorySettings

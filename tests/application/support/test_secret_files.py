@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.application.support.secret_files import FileText, reload_secret
 from orderwright.domain.errors import Misconfigured
 

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap.process_config import policy
 
 

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import SettledElsewhere

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import stripe
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.webhooks.signature import TOLERANCE_S, InvalidSignature, verify_signature
 from tests.entrypoints.web.conftest import CURRENT_SECRET, OLD_SECRET, signed

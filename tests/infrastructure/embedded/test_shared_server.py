@@ -9,7 +9,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.infrastructure.embedded.processes import find_process
+from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.server import EmbeddedPostgres
 from orderwright.infrastructure.embedded.shared_server import embedded_server
 from tests.waiting import await_that

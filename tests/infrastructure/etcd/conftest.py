@@ -6,8 +6,8 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
+from orderwright.infrastructure.etcd.connection_settings import access
 from tests.servers.etcd import EtcdCluster
 
 

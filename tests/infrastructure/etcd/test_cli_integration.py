@@ -13,7 +13,7 @@ import structlog
 from pydantic import SecretStr
 from typer.testing import CliRunner
 
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.cli.registry import app
 from tests.servers.etcd import EtcdCluster

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.etcd.address import Endpoint, EtcdConfig, access, parse_url
 from orderwright.infrastructure.etcd.client import Etcd
+from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig, access, parse_url
 from orderwright.infrastructure.etcd.json_encoding import absent, put, read, to_base64
 from tests.conftest import REQUIRE_ETCD
 from tests.infrastructure.etcd.conftest import Connect
@@ -73,7 +73,7 @@ def test_missing_urllib3_error_names_the_extra() -> None:
     code = (
         "import sys; sys.modules['urllib3'] = None\n"
         "from orderwright.infrastructure.etcd.factory import connect\n"
-        "from orderwright.infrastructure.etcd.address import access\n"
+        "from orderwright.infrastructure.etcd.connection_settings import access\n"
         "connect(access('etcd://one'))"
     )
     result = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
@@ -84,7 +84,7 @@ def test_etcd_is_not_imported_unless_configured() -> None:
     code = (
         "import sys\nimport orderwright.entrypoints.bootstrap\n"
         "from orderwright.entrypoints.bootstrap.coordination import lease_table, settings_store\n"
-        "from orderwright.application.settings.model import Settings\nfrom contextlib import ExitStack\n"
+        "from orderwright.application.settings.startup_settings import Settings\nfrom contextlib import ExitStack\n"
         "lease_table(Settings(), 'host=nowhere', ExitStack()); settings_store(Settings(), 'host=nowhere')\n"
         "print([name for name in sys.modules if 'infrastructure.etcd' in name or name == 'urllib3'])"
     )

@@ -4,7 +4,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from orderwright.infrastructure import tls_warning
-from orderwright.infrastructure.etcd.address import access
+from orderwright.infrastructure.etcd.connection_settings import access
 from orderwright.infrastructure.etcd.factory import connect
 
 

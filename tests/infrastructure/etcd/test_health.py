@@ -8,8 +8,8 @@ import pytest
 
 from orderwright.application.doctor.etcd import check_cluster
 from orderwright.infrastructure.etcd import transport
-from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
+from orderwright.infrastructure.etcd.connection_settings import access
 from orderwright.infrastructure.etcd.health import check_cluster as examine
 from orderwright.infrastructure.etcd.health import min_next_epoch
 from orderwright.infrastructure.etcd.json_encoding import put

@@ -8,8 +8,8 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
+from orderwright.infrastructure.etcd.connection_settings import access
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.contracts import settings as contract
 from tests.servers.etcd import EtcdCluster

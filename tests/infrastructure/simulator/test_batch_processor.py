@@ -8,11 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behavior import Behavior, Faults, Latency, random_fraction
 from orderwright.infrastructure.simulator.call_types import Mutation
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.payments import authorize
 from orderwright.infrastructure.simulator.request_bodies import Authorization
+from orderwright.infrastructure.simulator.settings import Behavior, Faults, Latency, random_fraction
 
 ORDERS = [f"o-{number}" for number in range(60)]
 

@@ -8,7 +8,7 @@ from orderwright.application.ports.alerts import DailyStats, StageBacklog
 from orderwright.workers.alerts.disk_usage import check_disks, check_free_space
 from orderwright.workers.alerts.emails import render_email
 from orderwright.workers.alerts.rules import all_checks_ran, select_alerts
-from orderwright.workers.alerts.state import Alert, AlertEmail, AlertState, TrackedAlert
+from orderwright.workers.alerts.throttling import Alert, AlertEmail, AlertState, TrackedAlert
 
 GB = 1024**3
 SEVEN = datetime(2026, 5, 2, 7, tzinfo=UTC)

@@ -7,7 +7,7 @@ from email.message import EmailMessage
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.alert_process import alert_worker, health_scanner

@@ -12,8 +12,8 @@ from orderwright.application.ports.store import AppendRequest, AppendResult, Lea
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps
 from orderwright.workers.step_worker.loop import MAX_CONFLICTS
-from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps
 from tests.support.faulty_stores import AFTER, BEFORE
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.waiting import await_that

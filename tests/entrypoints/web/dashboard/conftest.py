@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.settings.model import load
+from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
 from tests.entrypoints.web.dashboard.browser import Browser

@@ -14,7 +14,7 @@ from urllib.parse import quote
 import pytest
 from msgspec import structs
 
-from orderwright.application.support.deadline import watchdog
+from orderwright.application.support.socket_deadline import watchdog
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.commands.payments import RefundOrder, SyncPayment
-from orderwright.application.reconcile.payment_export import ExportReconciler
+from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment

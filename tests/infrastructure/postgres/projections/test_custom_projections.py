@@ -17,10 +17,10 @@ from orderwright.infrastructure.postgres.projections import (
     status,
     verify,
 )
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
 from orderwright.infrastructure.postgres.projections.diff import diff
 from orderwright.infrastructure.postgres.projections.install import install
-from orderwright.infrastructure.postgres.projections.models import READ_MODELS
-from orderwright.infrastructure.postgres.projections.switch import rollback
+from orderwright.infrastructure.postgres.projections.table_swap import rollback
 from orderwright.testing import make_event
 from orderwright.workers.projector.replay import Replay
 from tests.application.projections.histories import generate_history, store_events

@@ -24,7 +24,7 @@ from orderwright.infrastructure.postgres.projections import (
     status,
     verify,
 )
-from orderwright.infrastructure.postgres.projections.models import OrderSummaries
+from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries
 from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 from tests.application.projections.histories import generate_history, store_events
 from tests.infrastructure.postgres.projections.helpers import (

@@ -17,7 +17,7 @@ from orderwright.application.projections.order_stages import FULFILLMENTS, PAYME
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, Stopped, status, verify
-from orderwright.infrastructure.postgres.projections.models import OrderSummaries, StockLevels
+from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries, StockLevels
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 from tests.application.projections.histories import generate_history, store_events

@@ -6,8 +6,8 @@ from psycopg.conninfo import make_conninfo
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.projections import READ_MODELS, verify
+from orderwright.infrastructure.postgres.projections.builtin_projections import StockLevels
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
-from orderwright.infrastructure.postgres.projections.models import StockLevels
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated
 from orderwright.infrastructure.postgres.projections.shadow_tables import BUILD_SCHEMA, TEMP_SCHEMA, ShadowTables
 from tests.application.projections.histories import generate_history, store_events

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import SecretStr
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.values import Money
@@ -75,7 +75,7 @@ def payment_validator(settings: Settings) -> Callable[[Money, str], object]:
     """Return a validator for an order's amount and payment token. Only Stripe has known limits."""
     if settings.payment_service != "stripe":
         return lambda _amount, _token: None
-    from orderwright.infrastructure.gateways.stripe.limits import validate_payable
+    from orderwright.infrastructure.gateways.stripe.amount_limits import validate_payable
 
     return validate_payable
 

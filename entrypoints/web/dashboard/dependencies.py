@@ -10,7 +10,7 @@ from orderwright.domain.process.attention import Kind
 from orderwright.entrypoints.bootstrap.web_users import WebUsers, web_users
 
 if TYPE_CHECKING:
-    from orderwright.application.breakers.control import BreakerControl
+    from orderwright.application.breakers.operator_actions import BreakerControl
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.settings.editor import SettingsEditor

@@ -9,8 +9,8 @@ from uuid import uuid4
 
 from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.editor import SettingsEditor
-from orderwright.application.settings.live import EffectiveSettings, effective, validate_overrides
-from orderwright.application.settings.model import Settings
+from orderwright.application.settings.runtime_settings import EffectiveSettings, effective, validate_overrides
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.entrypoints.bootstrap.coordination import etcd_identity, etcd_settings, settings_store

@@ -11,7 +11,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from orderwright.infrastructure.embedded.processes import find_process
+from orderwright.infrastructure.embedded.pid_lookup import find_process
 from tests.corpus import document, encoded
 from tests.waiting import await_that
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from orderwright.application.support.deadline import Watchdog
+from orderwright.application.support.socket_deadline import Watchdog
 
 
 @pytest.fixture

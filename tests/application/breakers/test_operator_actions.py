@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from orderwright.application.breakers.control import BreakerControl, BreakerView
 from orderwright.application.breakers.model import Limits, State
+from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.breakers.shared_breakers import FleetBreakers
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import Run, RunKey, Step

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from orderwright.domain.errors import Incident, OrderwrightError
-from orderwright.infrastructure.gateways.card_numbers import contains_card_number, mask_card_numbers
+from orderwright.infrastructure.gateways.card_number_masking import contains_card_number, mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.response_classification import parse
 from orderwright.infrastructure.gateways.responses import (

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from orderwright.domain.process.jobs import Step
-from orderwright.workers.step_worker.wakeup_queues import WakeUpQueues
+from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.support.shop import PostgresShop, step_once
 from tests.workers.step_worker.test_limited_services import FakeBreakers

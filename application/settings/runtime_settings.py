@@ -15,7 +15,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationErr
 from pydantic_core import PydanticCustomError
 
 from orderwright.application.ports.settings_store import Revision, Value
-from orderwright.application.settings.model import ALIASES, RetrySettings, Settings
+from orderwright.application.settings.startup_settings import ALIASES, RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY

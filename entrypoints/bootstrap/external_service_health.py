@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from contextlib import ExitStack
 
-from orderwright.application.ports.diagnosis import ServiceHealth
-from orderwright.application.settings.model import Settings
+from orderwright.application.ports.health_queries import ServiceHealth
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import OrderwrightError
-from orderwright.entrypoints.bootstrap.services import Services, auth_headers, load_custom_adapter
+from orderwright.entrypoints.bootstrap.adapter_selection import Services, auth_headers, load_custom_adapter
 from orderwright.infrastructure.gateways.health import health
 
 

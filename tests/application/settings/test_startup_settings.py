@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.model import (
+from orderwright.application.settings.startup_settings import (
     RetrySettings,
     Settings,
     WarehouseSettings,

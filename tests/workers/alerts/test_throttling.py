@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from orderwright.workers.alerts.state import (
+from orderwright.workers.alerts.throttling import (
     Alert,
     AlertEmail,
     AlertState,

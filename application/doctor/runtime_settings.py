@@ -10,7 +10,7 @@ from typing import Protocol
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.settings_store import Change, Revision
 from orderwright.application.settings.editor import SettingsEditor
-from orderwright.application.settings.live import EffectiveSettings
+from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.errors import CommandRefused
 
 
