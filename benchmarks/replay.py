@@ -1,7 +1,7 @@
 """Time `orderwright replay` beside a raw COPY of the events table, and report its peak memory.
 
 The events are copies of 200 processed orders, each copy with its own order IDs and warehouses. Replay times include
-process startup. The COPY streams to a psycopg client that discards the rows.
+process startup. The COPY is timed twice, read by psycopg and by psql; both discard the rows.
 """
 
 import argparse
@@ -17,6 +17,7 @@ from benchmarks.flow import Case, _stock_up, fresh_database, process_orders
 from benchmarks.machine import describe
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.infrastructure.embedded import find_binaries
 
 ROOT = Path(__file__).parents[1]
 CASES = (
@@ -56,6 +57,13 @@ def copy_s(dsn: str) -> float:
     return time.monotonic() - began
 
 
+def psql_copy_s(dsn: str) -> float:
+    command = [find_binaries().directory / "psql", "--no-psqlrc", "--command=COPY events TO STDOUT", dsn]
+    began = time.monotonic()
+    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+    return time.monotonic() - began
+
+
 def replay(dsn: str, names: list[str], projections: str) -> tuple[float, float]:
     """Return the command's duration in seconds and its peak memory in MB."""
     began = time.monotonic()
@@ -77,11 +85,13 @@ def main() -> None:
         out("".join(f"{line}\n" for line in describe(dsn)))
         began = time.monotonic()
         out(f"\n{generate(dsn, options.events):,} events, generated in {time.monotonic() - began:.0f} s\n")
-        baseline_s = copy_s(dsn)
-        out(f"{'COPY':26}{baseline_s:>7.1f} s\n")
+        baselines = {"psycopg": copy_s(dsn), "psql": psql_copy_s(dsn)}
+        for client, seconds in baselines.items():
+            out(f"{'COPY to ' + client:26}{seconds:>7.1f} s\n")
         for label, names, projections in CASES:
             seconds, megabytes = replay(dsn, names, projections)
-            out(f"{label:26}{seconds:>7.1f} s{seconds / baseline_s:>7.1f} x COPY{megabytes:>7.0f} MB\n")
+            ratios = "".join(f"{seconds / baseline:>7.1f} x {client}" for client, baseline in baselines.items())
+            out(f"{label:26}{seconds:>7.1f} s{ratios}{megabytes:>7.0f} MB\n")
 
 
 if __name__ == "__main__":
