@@ -12,7 +12,7 @@ from orderwright.application.commands.validation import Lines, as_units, checked
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView, fulfillment_stream, shipment_reports
+from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
 from orderwright.domain.process.steps import picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, parcel_stock
 
@@ -82,7 +82,7 @@ class ShipParcel(_WarehouseReport):
         return {**super().validate(), **names, "lines": checked_lines(self.lines)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return shipment_reports.report_shipment(
+        return mark_shipped.report_shipment(
             view,
             self._number(view),
             context,

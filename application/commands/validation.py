@@ -35,7 +35,7 @@ def checked_lines(lines: Lines | None) -> Lines | None:
         return None
     pairs = list(lines.items() if isinstance(lines, Mapping) else lines)
     if not pairs or any(type(quantity) is not int or quantity < 1 for _, quantity in pairs):
-        raise CommandRefused("specify at least one line, and one unit or more of each", field="lines")
+        raise CommandRefused("specify at least one order line; each quantity must be at least 1", field="lines")
     total = Counter[int]()
     for line, quantity in pairs:
         total[positive(line, "lines")] += quantity

@@ -7,7 +7,7 @@ A failure does not count toward the job's retry limit in these cases:
 
 - The service was unreachable or rate-limited the call.
 - The retry budget, which caps retries across jobs, is used up.
-- The service's circuit breaker is not closed, and the failures are not specific to this order.
+- The service's circuit breaker has tripped, and calls for other orders are failing too.
 """
 
 from collections.abc import Callable, Mapping
@@ -115,7 +115,7 @@ def unlimited(dependency: str) -> bool:
 class RetryDecider:
     """Decide whether to retry or dead-letter a failed run.
 
-    `troubled` lists services whose circuit breakers are not closed. `outliers` lists (service, order ID) pairs for
+    `unhealthy` lists services whose circuit breakers are not closed. `outliers` lists (service, order ID) pairs for
     orders that fail while others succeed. `may_retry` checks the retry budget.
     """
 

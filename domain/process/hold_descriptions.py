@@ -1,4 +1,4 @@
-"""Explain a hold to an operator. The texts use amounts and codes only, because a hold's note may hold personal data."""
+"""Describe why an order is on hold and what to do next. Notes are omitted because they may contain personal data."""
 
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason

@@ -80,7 +80,10 @@ def receive(  # noqa: PLR0913 - one parameter per option
         return report(cli, f"{sku} at {warehouse}", result, dry_run=dry_run, duplicate=duplicate)
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
     if window_s and (orders := result.effect.other_orders):
-        cli.echo(f"{len(orders)} order(s) will wait {window_s:g} s for more goods (consolidation_window_s)")
+        cli.echo(
+            f"{len(orders)} waiting order(s) get this stock in {window_s:g} s, "
+            "so that further receipts can ship in the same parcel (consolidation_window_s)"
+        )
     return OK
 
 

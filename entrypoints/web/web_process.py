@@ -11,8 +11,8 @@ from werkzeug.wrappers import Response
 
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.aliases import PATH_PREFIXES
 from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
 from orderwright.entrypoints.web.server import Address, Server
 from orderwright.entrypoints.web.webhooks import create_webhooks
 

@@ -1,4 +1,4 @@
-"""The steps that cancel or close an order, and that handle an order on hold too long or an expired authorization."""
+"""Steps that cancel orders, close orders, and handle expired holds and payment authorizations."""
 
 from collections.abc import Sequence
 

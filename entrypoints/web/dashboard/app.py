@@ -12,7 +12,6 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
-from orderwright.entrypoints.web.aliases import current_parameters, current_path
 from orderwright.entrypoints.web.dashboard import rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
 from orderwright.entrypoints.web.dashboard.dependencies import PageContext
@@ -21,6 +20,7 @@ from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP, Route
+from orderwright.entrypoints.web.legacy_urls import current_parameters, current_path
 
 if TYPE_CHECKING:
     from _typeshed.wsgi import StartResponse, WSGIEnvironment

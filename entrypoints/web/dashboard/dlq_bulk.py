@@ -27,7 +27,10 @@ def process_batch(context: RequestContext) -> Page:
     until = _until(context.request) or context.services.runtime.queries.now()
     criteria = parse_filter(text, now=until, zone=context.services.runtime.settings.zone)
     if operation not in bulk_operations(criteria):
-        raise CommandRefused(f"cannot {operation} dead letters in this state")
+        raise CommandRefused(
+            f"cannot {operation} dead letters in this state: "
+            "retry and discard apply to open ones, restore to discarded ones"
+        )
     matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
     total = _number(context.request, "total")
     if "until" not in form:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.webhook_process import inbox_processor
+from orderwright.entrypoints.bootstrap.webhook_processor import inbox_processor
 from orderwright.entrypoints.web.webhooks.endpoints import Endpoint, application, service_endpoint, stripe_endpoint
 from orderwright.workers.webhooks.inbox import InboxProcessor
 

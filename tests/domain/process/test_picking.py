@@ -10,7 +10,7 @@ from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process import Policy, shipment_reports, steps
+from orderwright.domain.process import Policy, mark_shipped, steps
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps import picking
 from orderwright.domain.values import Money, Units
@@ -57,7 +57,7 @@ def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.run_until_idle()
     assert captured(shop) == 0
-    shop.report("o1", 1, shipment_reports.report_shipment)
+    shop.report("o1", 1, mark_shipped.report_shipment)
     shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.views["o1"].order.closed == "delivered"
@@ -66,9 +66,9 @@ def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
 
 def test_duplicate_shipment_report_is_ignored() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.report("o1", 1, shipment_reports.report_shipment)
+    shop.report("o1", 1, mark_shipped.report_shipment)
     before = len(shop.appended)
-    shop.report("o1", 1, shipment_reports.report_shipment, tracking="another")
+    shop.report("o1", 1, mark_shipped.report_shipment, tracking="another")
     assert len(shop.appended) == before
 
 
@@ -89,8 +89,8 @@ def test_shipment_after_cancellation_is_recorded_once_and_not_charged() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.cancel("o1")
     shop.run_until_idle()
-    shop.report("o1", 1, shipment_reports.report_shipment)
-    shop.report("o1", 1, shipment_reports.report_shipment)
+    shop.report("o1", 1, mark_shipped.report_shipment)
+    shop.report("o1", 1, mark_shipped.report_shipment)
     shop.run_until_idle()
     assert event_types(shop).count("SentAnyway") == 1
     assert captured(shop) == 0
@@ -98,11 +98,11 @@ def test_shipment_after_cancellation_is_recorded_once_and_not_charged() -> None:
 
 def test_partial_shipment_moves_the_remaining_allocation_to_a_new_parcel() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.report("o1", 1, shipment_reports.report_shipment, units=[CUP])
+    shop.report("o1", 1, mark_shipped.report_shipment, units=[CUP])
     assert shop.stock(CUPS_NORTH).allocations == {"o1+2": 2}
     shop.run_until_idle()
     assert parcel(shop, 2).picking
-    shop.report("o1", 2, shipment_reports.report_shipment)
+    shop.report("o1", 2, mark_shipped.report_shipment)
     shop.run_until_idle()
     assert captured(shop) == 4499
 
@@ -129,7 +129,7 @@ def shop_time(view: processes.OrderView) -> Any:
 
 def test_untracked_parcel_is_assumed_delivered_after_the_timeout() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.report("o1", 1, shipment_reports.report_shipment, tracking="1Z 999", carrier="UPS")
+    shop.report("o1", 1, mark_shipped.report_shipment, tracking="1Z 999", carrier="UPS")
     shop.work(20)
     assert not any(isinstance(request, outside.TrackParcel) for request in shop.services.requests)
     assert not parcel(shop).delivered
@@ -150,7 +150,7 @@ def test_manual_label_is_not_refunded() -> None:
 def test_unused_label_is_refunded_when_another_carrier_ships() -> None:
     shop = run_until_picking(shop_with_order("person"))
     label = parcel(shop).tracking
-    shop.report("o1", 1, shipment_reports.report_shipment, tracking="1Z 999", carrier="UPS")
+    shop.report("o1", 1, mark_shipped.report_shipment, tracking="1Z 999", carrier="UPS")
     shop.run_until_idle()
     [refund] = [request for request in shop.services.requests if isinstance(request, outside.RefundLabel)]
     assert (refund.tracking, parcel(shop).tracking) == (label, "1Z 999")
@@ -194,10 +194,10 @@ def test_second_pick_waits_for_reauthorization_with_a_single_capture_gateway() -
     shop.wait(1)
     shop.run_until_idle()
     assert not parcel(shop, 2).picking, "the first parcel's capture will close the authorization"
-    shop.report("o1", 1, shipment_reports.report_shipment)
+    shop.report("o1", 1, mark_shipped.report_shipment)
     shop.run_until_idle()
     assert parcel(shop, 2).picking
-    shop.report("o1", 2, shipment_reports.report_shipment)
+    shop.report("o1", 2, mark_shipped.report_shipment)
     shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.stock(POTS_NORTH).on_hand == 0

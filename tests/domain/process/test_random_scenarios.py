@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
-from orderwright.domain.process import Policy, awaited, failures, shipment_reports
+from orderwright.domain.process import Policy, awaited, failures, mark_shipped
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps import picking
 from tests.domain.process.test_whole_order import STREAMS, finish, new_order, with_random_options
@@ -99,7 +99,7 @@ def ship(shop: Pipeline, rng: Random) -> None:
         parcel = shop.views[order_id].fulfillments[number]
         units = rng.choice([(), parcel.units[:1]])
         tracking = rng.choice(["", "", "van-1"])
-        shop.report(order_id, number, shipment_reports.report_shipment, units=units, tracking=tracking)
+        shop.report(order_id, number, mark_shipped.report_shipment, units=units, tracking=tracking)
 
 
 def short_pick(shop: Pipeline, rng: Random) -> None:

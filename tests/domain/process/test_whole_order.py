@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
-from orderwright.domain.process import Policy, fulfillment_id, shipment_reports, stock_stream
+from orderwright.domain.process import Policy, fulfillment_id, mark_shipped, stock_stream
 from orderwright.domain.values import Money, OrderLine
 from tests.domain.examples import ADA
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline
@@ -227,7 +227,7 @@ def _ship_pick_list(pipeline: Pipeline) -> None:
     for order_id, view in list(pipeline.views.items()):
         for number, parcel in view.fulfillments.items():
             if parcel.picking and not parcel.pick:
-                pipeline.report(order_id, number, shipment_reports.report_shipment)
+                pipeline.report(order_id, number, mark_shipped.report_shipment)
     _settle(pipeline)
 
 

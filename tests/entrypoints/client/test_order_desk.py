@@ -36,9 +36,9 @@ def test_empty_lines_and_unknown_reasons_are_rejected(database: str) -> None:
         producer.submit(document(order_id="1"))
     with OrderDesk.connect(database) as desk:
         for lines in ({}, {1: 0}, {1: -1, 2: 3}):
-            with pytest.raises(CommandRefused, match="one unit or more"):
+            with pytest.raises(CommandRefused, match="quantity must be at least 1"):
                 desk.cancel("1", lines=lines)
-            with pytest.raises(CommandRefused, match="one unit or more"):
+            with pytest.raises(CommandRefused, match="quantity must be at least 1"):
                 desk.refund("1", lines=lines)
         with pytest.raises(CommandRefused, match="goodwill, returned"):
             desk.refund("1", reason="good will")
