@@ -83,7 +83,7 @@ def test_replica_timeout_falls_back_to_the_primary_with_a_warning(program: Progr
     assert (count, output.count(FALLBACK_WARNING)) == (5, 1)
     unreachable = program.call("orders", "list", "--at-least", str(position + 1000))
     assert unreachable.code != 0
-    assert f"not {position + 1000}" in unreachable.err
+    assert f"needs position {position + 1000}" in unreachable.err
 
 
 def test_lagging_or_unavailable_replica_is_skipped(program: Program, pair: PrimaryAndReplica) -> None:

@@ -2,6 +2,7 @@
 
 import socket
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from threading import Event, Thread
 from typing import TYPE_CHECKING
 
@@ -73,7 +74,8 @@ def test_shutdown_finishes_in_flight_requests_and_rejects_new_ones(start: Start)
     with send_request(role) as sock, send_request(role, REQUEST[:20]) as half:
         assert started.wait(20)
         role.stop()
-        assert half.recv(100) == b""
+        with suppress(ConnectionResetError):  # the kernel resets a connection that is closed with unread data
+            assert half.recv(100) == b""
         with pytest.raises(OSError, match="refused"):
             send_request(role)
         finish.set()
