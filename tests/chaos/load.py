@@ -32,7 +32,7 @@ def _order(order_id: str, chance: Random) -> Order:
     shipping = chance.choice((0, 490, 1290)) if any(line["amount"] for line in lines) else 490
     return {
         "order_id": order_id,
-        "customer_id": f"C-{chance.randrange(500)}",
+        "customer_id": f"CUSTOMER-{chance.randrange(500)}",  # long enough not to occur in ciphertext by chance
         "currency": chance.choice(("EUR", "USD", "JPY")),
         "lines": lines,
         "shipping": shipping,

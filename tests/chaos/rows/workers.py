@@ -31,6 +31,8 @@ def before_the_call(run: Run) -> None:
 def before_the_ack(run: Run) -> None:
     run.arm(f"after_claim_before_ack:kill@20%;seed={run.seed},after_ack:kill@5%")
     run.submit(40)
+    while not run.fired() and len(run.orders) < 100:  # a few large wake-ups can miss both failpoints
+        run.submit(10)
     run.await_closed(0.9)
 
 
