@@ -19,6 +19,7 @@ EXPECTED_ERRORS = (
     "lease not renewed",
     "InjectedFault",
     "Fault: fail point",
+    "unexpected EOF on client connection",  # PostgreSQL, when its client is killed during a COPY
 )
 
 
