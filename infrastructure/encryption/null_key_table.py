@@ -1,4 +1,4 @@
-"""An empty stand-in for the table of encryption keys, for database roles that may not read that table."""
+"""An empty table of encryption keys, for database roles that may not read the real one."""
 
 from collections.abc import Mapping, Sequence
 
