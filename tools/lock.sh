@@ -14,6 +14,6 @@ lock() {
 }
 
 lock run pyproject.toml --group build
-lock image pyproject.toml --group build --extra etcd --extra web -c requirements/run.lock
+lock image pyproject.toml --group build --extra otel --extra web -c requirements/run.lock
 lock embedded pyproject.toml --group build --extra embedded -c requirements/image.lock
 lock dev pyproject.toml --group build --group dev -c requirements/image.lock -c requirements/embedded.lock

@@ -14,7 +14,7 @@ if [ -z "$uv" ]; then
     uv=$workdir/uv/bin/uv
 fi
 "$uv" venv --quiet --python .venv/bin/python "$workdir/venv"
-"$uv" pip install --quiet --python "$python" --resolution lowest-direct --editable ".[embedded,etcd,web]"
+"$uv" pip install --quiet --python "$python" --resolution lowest-direct --editable ".[embedded,otel,web]"
 "$uv" pip freeze --quiet --python "$python" --exclude-editable >"$workdir/lowest.txt"
 "$uv" pip install --quiet --python "$python" -c "$workdir/lowest.txt" "pytest<9.2" pytest-timeout hypothesis pyyaml time-machine aiosmtpd stripe jsonschema openapi-spec-validator
 
