@@ -7,13 +7,14 @@ A request that repeats an idempotency key gets the stored response, or HTTP 409 
 After the key expires, the request executes again, as it would at a real payment gateway.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 
 import orjson
 import structlog
 
 from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
+from orderwright.infrastructure.simulator.capacity import CapacityTracker
 from orderwright.infrastructure.simulator.idempotency import IdempotencyRecord, IdempotencyStore
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
@@ -32,6 +33,7 @@ class BatchProcessor:
         self._seed = seed
         self._clock_ms = clock_ms
         self._failed_reads: Counter[tuple[Operation, str]] = Counter()
+        self._usage: dict[str, CapacityTracker] = defaultdict(CapacityTracker)
 
     def set_behavior(self, behaviour: Behavior) -> None:
         with self._ledger.transaction():
@@ -57,11 +59,21 @@ class BatchProcessor:
 
     def _serve(self, call: Call) -> Reply:
         at = self._clock_ms()
-        reply = self._mutate(call) if isinstance(call, Mutation) else self._read(call)
+        if self._exceeds_capacity(call, at):
+            reply = self._error_reply("too_many")
+        else:
+            reply = self._mutate(call) if isinstance(call, Mutation) else self._read(call)
         self._ledger.run("add_call", at=at, operation=call.operation, subject=call.subject, fault=reply.fault)
         if reply.fault is not None:
             self._ledger.run("count_fault", operation=call.operation, fault=reply.fault)
         return reply
+
+    def _exceeds_capacity(self, call: Call, now_ms: int) -> bool:
+        for service, capacity in self.behavior.capacity_of.items():
+            if service == call.service:
+                duration_s = self.behavior.delay_s(self._seed, call.operation, call.subject)
+                return not self._usage[service].admit(capacity, now_ms / 1000, duration_s)
+        return False
 
     def _mutate(self, call: Mutation) -> Reply:
         now_ms = self._clock_ms()

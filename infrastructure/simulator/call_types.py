@@ -50,6 +50,10 @@ class Query:
     subject: str
     perform: Callable[[RequestContext, str], OperationResult]
 
+    @property
+    def service(self) -> str:
+        return "carrier" if self.operation == "track" else "warehouse"
+
 
 Call = Mutation | StatusLookup | Query
 

@@ -25,6 +25,7 @@ Operation = Literal[
     "notify",
     "inquire",
 ]
+Service = Literal["payments", "carrier", "warehouse", "mail", "risk"]
 FaultBeforeExecution = Literal["error_before", "unavailable", "drop_before", "reset", "too_many"]
 FaultAfterExecution = Literal["error_after", "drop_after", "garbage", "drip", "huge", "other_amount"]
 Fault = FaultBeforeExecution | FaultAfterExecution
@@ -51,6 +52,13 @@ class Latency(StrictModel):
 
     fixed_ms: Milliseconds = 0
     jitter_ms: Milliseconds = 0
+
+
+class Capacity(StrictModel):
+    """The requests that a service accepts per second and at once. It responds to further requests with 429."""
+
+    per_s: Annotated[int, Field(ge=1)] | None = None
+    concurrent: Annotated[int, Field(ge=1)] | None = None
 
 
 class Faults(StrictModel):
@@ -132,6 +140,7 @@ class Behavior(StrictModel):
     latency_of: dict[Operation, Latency] = {}
     faults: Faults = _NO_FAULTS
     faults_of: dict[Operation, Faults] = {}
+    capacity_of: dict[Service, Capacity] = {}
 
     def fault(self, seed: int, operation: Operation, subject: str, attempt: int) -> Fault | None:
         faults = self.faults_of.get(operation, self.faults)

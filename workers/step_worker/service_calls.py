@@ -98,6 +98,10 @@ class CallDispatcher:
         for pool in self._pools.values():
             pool.resize(min(threads, self._limit(pool).threads))
 
+    def limits(self) -> dict[str, int]:
+        """Return the current concurrency limit of each service. Thread-safe."""
+        return {name: min(self._pool_size, self._limit(pool).threads) for name, pool in self._pools.items()}
+
     def pause(self, steps: frozenset[Step]) -> None:
         """Replace the set of paused steps, whose calls are not started. Thread-safe."""
         self._paused = steps
