@@ -45,6 +45,10 @@ class Address(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     street2: str | None = None
 
 
+NO_ADDRESS = Address(name="", street="", city="", country="ZZ")
+"""The address of a store pickup order that was submitted without one. ZZ is the code for an unknown country."""
+
+
 class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One line of an order. `amount` is the price of all its units at placement, in minor units.
 

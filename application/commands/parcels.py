@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from datetime import timedelta
 from enum import StrEnum
 
 from orderwright.application.commands import money_effects
@@ -17,6 +18,7 @@ from orderwright.domain.process.steps import picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, parcel_stock
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 ._/-]{0,62}[A-Za-z0-9])?", re.ASCII)
+PICKUP_PERIOD = timedelta(days=14)
 
 
 class DeliveryOutcome(StrEnum):
@@ -106,6 +108,68 @@ class ShipParcel(_WarehouseReport):
         number = self._number(earlier.before)
         requested = as_units(self.lines) or earlier.before.fulfillments[number].units
         return by_line(requested) == by_line(earlier.after.fulfillments[number].units)
+
+
+@dataclass(frozen=True, kw_only=True)
+class _PickupReport(_WarehouseReport):
+    """Base class of the store pickup commands."""
+
+    def _checked_number(self, view: OrderView) -> int:
+        """Return the parcel's number. Raise `CommandRefused` if staff must not give the parcel to the customer."""
+        number = self._number(view)
+        parcel = picking.require_parcel(view, number)
+        if not parcel.is_pickup():
+            raise CommandRefused(f"parcel {number} is not for store pickup; mark it as shipped instead")
+        if not parcel.handed_over and (view.order.holds or view.order.cancelling or not parcel.picking):
+            raise CommandRefused(
+                f"parcel {number} must not be given to the customer, because the order is on hold, cancelled or "
+                "still being processed; check the order's status"
+            )
+        return number
+
+    def effect(self, change: Transition) -> Effect:
+        number = self._number(change.before)
+        return replace(
+            money_effects.of_shipment(change) if change.find(fulfillments.HandedOver) else Effect(),
+            parcel=number,
+            units=with_skus(change.before, by_line(change.after.fulfillments[number].units)),
+        )
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records)
+
+
+@dataclass(frozen=True, kw_only=True)
+class MarkReadyForPickup(_PickupReport):
+    """Report that a store pickup parcel is ready. A worker then emails the customer.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one.
+    """
+
+    operation = "ready"
+    records = (fulfillments.ReadyForPickup,)
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        report = fulfillments.ReportReady(due=context.now + PICKUP_PERIOD, by=context.actor, at=context.now)
+        return on_fulfillment(view, self._checked_number(view), report)
+
+
+@dataclass(frozen=True, kw_only=True)
+class MarkCollected(_PickupReport):
+    """Report that the customer collected a store pickup parcel. A worker then captures its payment.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one.
+    """
+
+    operation = "collected"
+    records = (fulfillments.HandedOver,)
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        return mark_shipped.report_shipment(view, self._checked_number(view), context, by=context.actor)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -82,7 +82,12 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
 
 def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
     why = f"overdue at the warehouse: {_format_parcels(picks)}"
-    return Finding(check="late parcels", state="warn", why=why, fix="orderwright parcels list")
+    return Finding(
+        check="late parcels",
+        state="warn",
+        why=why,
+        fix="orderwright parcels list (with --ready for uncollected store pickups)",
+    )
 
 
 def _format_parcels(parcels: Sequence[tuple[str, int, str]]) -> str:

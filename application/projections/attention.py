@@ -24,6 +24,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
         *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
+        parcels.ReadyForPickup,
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }
 )

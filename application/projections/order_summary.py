@@ -24,6 +24,7 @@ ParcelMove = (
     | parcels.PickStarted
     | parcels.PickAccepted
     | parcels.PickWithdrawn
+    | parcels.ReadyForPickup
     | parcels.TrackingNamed
     | parcels.SentAnyway
     | parcels.HandedOver
@@ -295,6 +296,9 @@ def _parcel_moved(row: OrderSummary, number: int, event: ParcelMove) -> None:
             parcel.update(carrier=carrier, tracking=tracking)
         case parcels.PickStarted(due=due):
             parcel["due"] = due.isoformat()
+            parcel.pop("ready_for_pickup", None)
+        case parcels.ReadyForPickup(due=due):
+            parcel.update(due=due.isoformat(), ready_for_pickup=True)
         case parcels.Undelivered(fate=fate):
             parcel["state"] = fate
         case _:

@@ -158,7 +158,7 @@ class ReadModels(Protocol):
         limit: int = 1000,
     ) -> list[StockRow]: ...
     def picking(
-        self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100
+        self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False
     ) -> list[tuple[str, int, int]]: ...
     def attention(
         self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool

@@ -149,9 +149,12 @@ def _due(runs: Sequence[RunRow], now: datetime) -> BlockingReason | None:
 
 
 def _waiting(order: OrderState, runs: Sequence[RunRow], now: datetime) -> BlockingReason:
-    picking = [parcel["number"] for parcel in order.parcel_details if parcel["state"] == "picking"]
+    picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
-        return BlockingReason("waits", f"Waiting for the warehouse to ship parcel {', '.join(map(str, picking))}.")
+        to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
+        action = "the warehouse to ship" if to_ship else "the customer to collect"
+        numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
+        return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.")
     scheduled = sorted(
         (run for run in runs if run.due_at > now), key=lambda run: (run.key.step is Step.EXPIRE, run.due_at)
     )

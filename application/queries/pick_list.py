@@ -35,6 +35,7 @@ class PickListEntry(NamedTuple):
     note: str
     tracking: str
     due: datetime | None
+    pickup: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,15 +45,21 @@ class PickListQuery:
     keys: Callable[[], Decryptor]
 
     def waiting(
-        self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False
+        self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False, ready: bool = False
     ) -> Iterator[PickListEntry]:
-        """Yield parcels, oldest first. Held and cancelled orders are skipped even if the read model lags."""
+        """Yield parcels, oldest first. Held and cancelled orders are skipped even if the read model lags.
+
+        With `ready`, yield the parcels that customers can collect instead of those to pick.
+        """
         keys, after = self.keys() if personal_data else REDACTED, (0, 0)
-        while limit > 0 and (page := self.models.picking(warehouse=warehouse, after=after, limit=min(limit, PAGE))):
+        while limit > 0 and (
+            page := self.models.picking(warehouse=warehouse, after=after, limit=min(limit, PAGE), ready=ready)
+        ):
             views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
             for order_id, number, _ in page:
                 view = views[order_id]
-                if view.fulfillments[number].picking and not view.order.holds and not view.order.cancelling:
+                parcel, stopped = view.fulfillments[number], view.order.holds or view.order.cancelling
+                if parcel.picking and parcel.ready_for_pickup == ready and not stopped:
                     yield _entry(view, number, keys)
                     limit -= 1
             after = (page[-1][2], page[-1][1])
@@ -83,4 +90,5 @@ def _entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
         note=" ".join(filter(None, (person.note, person.gift_message))) if person else "",
         tracking=parcel.tracking or "",
         due=parcel.due,
+        pickup=parcel.is_pickup(),
     )

@@ -29,6 +29,7 @@ from orderwright.application.submission.errors import (
 from orderwright.application.submission.normalization import as_utf8, normalize_order
 from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
 from orderwright.application.submission.totals import amount_errors
+from orderwright.domain.order import Service
 
 MAX_BYTES = MAX_BODY_BYTES
 MAX_VALUES = 100_000  # 10,000 lines of 9 fields, plus the order's other fields
@@ -93,7 +94,10 @@ def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]
     if has_duplicate_keys(raw, order):
         yield FieldError(field=ROOT, reason="has a field twice in the same object; remove the duplicate")
     yield from amount_errors(order)
-    if order.ship_to is None and not (order.bill_to and all(line.digital for line in order.lines)):
+    is_pickup = order.service is Service.PICK_UP
+    if order.pickup_at and not is_pickup:
+        yield FieldError(field="pickup_at", reason='is allowed only if service is "pick-up"')
+    if order.ship_to is None and not is_pickup and not (order.bill_to and all(line.digital for line in order.lines)):
         yield FieldError(field="ship_to", reason="is missing")
     if path := find_card(order):
         yield FieldError(field=pointer(path), reason=CARD_DATA)

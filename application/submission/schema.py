@@ -186,7 +186,7 @@ class OrderSubmission(Part):
     ]
     ship_to: Annotated[
         ShipTo | None,
-        Field(description="Shipping address. Required unless all lines are digital and `bill_to` is set."),
+        Field(description="Shipping address. Optional for store pickup, and for digital orders with `bill_to`."),
     ] = None
     payment: Annotated[
         Payment | None,
@@ -217,7 +217,13 @@ class OrderSubmission(Part):
         tuple[Settled, ...],
         Field(max_length=MAX_PARTS, description="Parts of `total` that the payment gateway does not collect."),
     ] = ()
-    service: Annotated[Service, Field(description="Shipping service level.")] = Service.STANDARD
+    service: Annotated[Service, Field(description="Shipping service level, or `pick-up` for store pickup.")] = (
+        Service.STANDARD
+    )
+    pickup_at: Annotated[
+        Key | None,
+        Field(description="For store pickup, the store's warehouse ID. Defaults to the first configured warehouse."),
+    ] = None
     not_before: Annotated[
         Timestamp | None,
         Field(description="For preorders, the earliest time to charge or ship.", examples=["2026-12-24"]),

@@ -16,10 +16,10 @@ from orderwright.application.submission.timestamps import localize
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order import Fee, OrderPlaced, SettledElsewhere
+from orderwright.domain.order import Fee, OrderPlaced, Service, SettledElsewhere
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.personal import CustomerIdentity, Person
-from orderwright.domain.values import Address, Money, OrderLine
+from orderwright.domain.values import NO_ADDRESS, Address, Money, OrderLine
 
 _UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax"}
 """`shipping_tax` only breaks `tax` down, and a shop that starts to send it may resubmit older orders."""
@@ -82,6 +82,7 @@ def to_placed(
         tags=order.tags,
         letters=optional_emails,
         amount_step=amount_step,
+        pickup_at=order.pickup_at or "",
     )
 
 
@@ -103,10 +104,10 @@ def _line(number: int, line: Line, share: int) -> OrderLine:
 
 def _person(order: OrderSubmission) -> Person:
     ship_to = order.ship_to or order.bill_to
-    if ship_to is None:
+    if ship_to is None and order.service is not Service.PICK_UP:
         raise CommandRefused("is missing", field="ship_to")
     return Person(
-        ship_to=to_address(ship_to),
+        ship_to=to_address(ship_to) if ship_to else NO_ADDRESS,
         customer_id=order.customer_id or "",
         email=order.email or "",
         phone=order.phone or "",

@@ -58,6 +58,14 @@ class RecordPick(Struct, frozen=True, kw_only=True):
     refused: str | None = None
 
 
+class ReportReady(Struct, frozen=True, kw_only=True):
+    """Record that a parcel is ready for store pickup until `due`."""
+
+    due: datetime
+    by: str
+    at: datetime
+
+
 class StartStandDown(Struct, frozen=True, kw_only=True):
     """Record the intent to cancel a pick request."""
 
@@ -172,7 +180,9 @@ class RecordNotDone(Struct, frozen=True, kw_only=True):
     at: datetime
 
 
-PickCommand = StartPick | RecordPick | StartStandDown | RecordStandDown | WithdrawPick | SplitOff | ReportShipped
+PickCommand = (
+    StartPick | RecordPick | StartStandDown | RecordStandDown | WithdrawPick | SplitOff | ReportShipped | ReportReady
+)
 FulfillmentCommand = (
     Create
     | StartLabel

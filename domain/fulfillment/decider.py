@@ -25,6 +25,7 @@ from orderwright.domain.fulfillment.commands import (
     RecordPick,
     RecordStandDown,
     RecordUndelivered,
+    ReportReady,
     ReportShipped,
     ReportShortPick,
     SplitOff,
@@ -92,6 +93,7 @@ def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[Fu
             | WithdrawPick()
             | SplitOff()
             | ReportShipped()
+            | ReportReady()
         ):
             return picking.decide(command, fulfillment)
         case RecordNotDone(at=at):

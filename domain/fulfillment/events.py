@@ -8,12 +8,14 @@ from orderwright.domain.event_summary_formatting import format_origin, format_ti
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Money, Units
 
+COLLECTED = "collected"
+
 Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
 
 
-Sender = Literal["carrier", "service", "person"]
-"""How a parcel is dispatched: by a call to the carrier, by a warehouse service, or by staff using the pick list."""
+Sender = Literal["carrier", "service", "person", "customer"]
+"""How a parcel is dispatched: by a call to the carrier, by a warehouse service, by staff, or by store pickup."""
 
 
 class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -110,6 +112,17 @@ class PickRefused(TimelineEvent, frozen=True, kw_only=True):
         return f"pick rejected by the warehouse ({self.code})"
 
 
+class ReadyForPickup(TimelineEvent, frozen=True, kw_only=True):
+    """Staff prepared the parcel for store pickup. The customer should collect it by `due`."""
+
+    due: datetime
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"ready for pickup until {format_time(self.due)}"
+
+
 class StandDownStarted(TimelineEvent, frozen=True, kw_only=True):
     """The warehouse is about to be asked to cancel the pick."""
 
@@ -199,13 +212,18 @@ class HandOverRefused(TimelineEvent, frozen=True, kw_only=True):
 
 
 class HandedOver(TimelineEvent, frozen=True, kw_only=True):
-    """The carrier accepted the parcel, so it can no longer be cancelled. `scan_id` is empty for digital goods."""
+    """The parcel left the warehouse, so it can no longer be cancelled.
+
+    `scan_id` is the carrier's receipt. It is empty for digital goods and "collected" for a store pickup.
+    """
 
     key: str
     scan_id: str
     at: datetime
 
     def summary(self) -> str:
+        if self.scan_id == COLLECTED:
+            return "collected by the customer"
         return f"accepted by the carrier, scan {self.scan_id}" if self.scan_id else "fulfilled digitally"
 
 
@@ -310,6 +328,7 @@ FulfillmentEvent = (
     | PickStarted
     | PickAccepted
     | PickRefused
+    | ReadyForPickup
     | StandDownStarted
     | PickWithdrawn
     | StandDownRefused

@@ -10,6 +10,7 @@ from orderwright.domain.fulfillment.commands import (
     PickCommand,
     RecordPick,
     RecordStandDown,
+    ReportReady,
     ReportShipped,
     SplitOff,
     StartPick,
@@ -17,12 +18,15 @@ from orderwright.domain.fulfillment.commands import (
     WithdrawPick,
 )
 from orderwright.domain.fulfillment.events import (
+    COLLECTED,
+    Delivered,
     FulfillmentEvent,
     HandedOver,
     PickAccepted,
     PickRefused,
     PickStarted,
     PickWithdrawn,
+    ReadyForPickup,
     SentAnyway,
     StandDownRefused,
     StandDownStarted,
@@ -33,7 +37,7 @@ from orderwright.domain.fulfillment.state import Fulfillment
 from orderwright.domain.values import subtract_units
 
 
-def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: PLR0911 - one case per command
+def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: C901, PLR0911 - one case per command
     """Return the events that `command` produces; none if it was already applied.
 
     Raises `CommandRefused` if the current state does not allow the command.
@@ -51,6 +55,8 @@ def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[Fulfillme
             return [PickWithdrawn(key=fulfillment.open_key, at=at)] if fulfillment.picking else []
         case SplitOff():
             return _split_off(command, fulfillment)
+        case ReportReady():
+            return _report_ready(command, fulfillment)
         case ReportShipped():
             return _report_shipped(command, fulfillment)
 
@@ -98,6 +104,12 @@ def _split_off(command: SplitOff, fulfillment: Fulfillment) -> Sequence[Fulfillm
     return [UnitsSplitOff(units=command.units, at=command.at)]
 
 
+def _report_ready(command: ReportReady, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    if fulfillment.ready_for_pickup or fulfillment.handed_over:
+        return []
+    return [ReadyForPickup(due=command.due, by=command.by, at=command.at)]
+
+
 def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.handed_over:
         return []
@@ -107,10 +119,13 @@ def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequenc
         return [] if fulfillment.sent_anyway else [sent]
     if fulfillment.open:
         raise CommandRefused("waiting for the carrier or warehouse to respond; report the shipment again later")
+    key = f"{_fulfillment_id(fulfillment)}:shipped"
+    if not tracking and fulfillment.is_pickup():
+        return [HandedOver(key=key, scan_id=COLLECTED, at=command.at), Delivered(at=command.at)]
     if not tracking:
         raise CommandRefused("the parcel has no label, so its tracking number is required", field="tracking")
     new_tracking = TrackingNamed(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
-    handed_over = HandedOver(key=f"{_fulfillment_id(fulfillment)}:shipped", scan_id=tracking, at=command.at)
+    handed_over = HandedOver(key=key, scan_id=tracking, at=command.at)
     return [handed_over] if tracking == fulfillment.tracking else [new_tracking, handed_over]
 
 

@@ -25,6 +25,7 @@ from orderwright.domain.fulfillment.events import (
     PickRefused,
     PickStarted,
     PickWithdrawn,
+    ReadyForPickup,
     SentAnyway,
     ShortPicked,
     StandDownRefused,
@@ -67,6 +68,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     picking_since: datetime | None = None
     pick: str = ""
     due: datetime | None = None
+    ready_for_pickup: bool = False
     stand_downs: int = 0
     leaving: bool = False
     sent_anyway: bool = False
@@ -81,6 +83,10 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     spare: str = ""
     label_refunds: int = 0
     label_refund: Literal["done", "refused"] | None = None
+
+    def is_pickup(self) -> bool:
+        """Return whether the customer collects the parcel at the store."""
+        return self.created is not None and self.created.sender == "customer"
 
     def open_ordinal(self) -> int:
         """Return the ordinal of the pending call, or 0 if there is none."""
@@ -134,10 +140,12 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return replace(fulfillment, open="pick", open_key=key, open_since=at, picks=ordinal, due=due)
         case PickAccepted(reference=reference, at=at):
             return replace(fulfillment, open=None, picking=True, picking_since=at, pick=reference)
+        case ReadyForPickup(due=due):
+            return replace(fulfillment, ready_for_pickup=True, due=due)
         case StandDownStarted(key=key, ordinal=ordinal, at=at):
             return replace(fulfillment, open="stand_down", open_key=key, open_since=at, stand_downs=ordinal)
         case PickWithdrawn():
-            return replace(fulfillment, open=None, picking=False, pick="", leaving=False)
+            return replace(fulfillment, open=None, picking=False, pick="", leaving=False, ready_for_pickup=False)
         case StandDownRefused():
             return replace(fulfillment, open=None, leaving=True)
         case TrackingNamed(tracking=tracking, carrier=carrier):

@@ -99,9 +99,10 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     `total`. The order-level `tax` and `discount` are already included and are for display only. `settled` lists the
     parts of the total paid outside the gateway. The order is neither charged nor shipped before `not_before`. `letters`
     lists the optional customer emails enabled for the order. Captures and refunds are multiples of `amount_step`.
+    `pickup_at` is the warehouse at which the customer collects the order.
     """
 
-    SCHEMA = 4
+    SCHEMA = 5
 
     order_id: str
     customer: str
@@ -126,6 +127,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     tags: tuple[str, ...] = ()
     letters: tuple[OptionalEmail, ...] = ()
     amount_step: int = 1
+    pickup_at: str = ""
 
     def round_down(self, amount: int) -> int:
         """Round a running total down to an amount that the gateway accepts."""
@@ -138,7 +140,8 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     def summary(self) -> str:
         units = sum(line.quantity for line in self.lines)
         size = f"{format_count(len(self.lines), 'line')}, {format_count(units, 'unit')}"
-        return f"{size}, {format_money(self.total)} to {self.country}, {self.policy}"
+        destination = "for store pickup" if self.service is Service.PICK_UP else f"to {self.country}"
+        return f"{size}, {format_money(self.total)} {destination}, {self.policy}"
 
 
 class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):

@@ -39,6 +39,7 @@ class Template:
     SHIPPED = 1
     PLACED = 2
     DELAYED = 3
+    READY_FOR_PICKUP = 4
     PAYMENT_DECLINED = 1_000  # plus the number of the authorization
     CANCELLED = 2_000  # plus the number of the cancellation
     REFUNDED = 3_000_000  # plus the number of the refund
@@ -320,6 +321,8 @@ def awaits_capture(view: OrderView) -> bool:
 
 def _dispatch_run(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
     """Return the next run for an unshipped parcel: get a label for the current address, then hand over or pick."""
+    if parcel.is_pickup():
+        return _run(view, Step.PICK, number, parcel.picks + 1)
     if not parcel.tracking:
         return _run(view, Step.LABEL, number, parcel.labels + 1)
     if parcel.address != view.order.address:
@@ -347,7 +350,7 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
     return (
         parcel.picking
         and not parcel.leaving
-        and bool(order.holds or order.cancelling or parcel.address != order.address)
+        and bool(order.holds or order.cancelling or (parcel.address != order.address and not parcel.is_pickup()))
     )
 
 
@@ -363,6 +366,7 @@ def _notification_runs(view: OrderView) -> Iterator[DesiredRun]:
     """Yield a run for each customer email that is still to be sent."""
     parcels = view.fulfillments.items()
     emails = [(number, Template.SHIPPED) for number, parcel in parcels if parcel.handed_over and parcel.tracking]
+    emails += [(n, Template.READY_FOR_PICKUP) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
     if (placed := view.order.placed) is not None and placed.letters:
         emails += _optional_emails(view, placed.letters)
     if cancellations := view.order.cancellations:

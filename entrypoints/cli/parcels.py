@@ -26,15 +26,16 @@ def list_parcels(
     cli: Cli,
     *,
     to_pick: Annotated[bool, typer.Option("--to-pick", help="list parcels waiting to ship (the default)")] = True,
+    ready: Annotated[bool, typer.Option("--ready", help="list parcels that are ready for store pickup")] = False,
     warehouse: Annotated[str | None, typer.Option(help="list only parcels from this warehouse")] = None,
     limit: Annotated[int, typer.Option(help="the maximum number of parcels", min=1, max=100_000)] = 50,
 ) -> None:
     """List the parcels to pick and ship, oldest first."""
     del to_pick
     with cli.runtime() as runtime:
-        entries = runtime.queries.pick_list.waiting(warehouse=warehouse, limit=limit, personal_data=True)
+        entries = runtime.queries.pick_list.waiting(warehouse=warehouse, limit=limit, personal_data=True, ready=ready)
         rows = (_row(entry, cli.output_format == "table") for entry in entries)
-        count = cli.rows(rows, COLUMNS, empty="nothing to pick")
+        count = cli.rows(rows, COLUMNS, empty="nothing is ready for pickup" if ready else "nothing to pick")
     if count == limit:
         cli.echo(f"showing the first {limit} parcels; --limit shows more")
 
@@ -53,6 +54,8 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
 def _address(to: "Address | None") -> str:
     if to is None:
         return "erased"
+    if not to.street:
+        return "no address"
     parts = (to.company, to.name, to.street, to.street2, to.postal_code, to.city, to.region, to.country)
     return ", ".join(filter(None, parts))
 
@@ -81,6 +84,22 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         checked_id(order_id), parcel=parcel, tracking=tracking, carrier=carrier, lines=parse_lines(line)
     )
     return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "ready")
+def mark_ready(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = "", dry_run: DryRun = False) -> int:
+    """Report that a store pickup parcel is ready. A worker then emails the customer."""
+    from orderwright.application.commands.parcels import MarkReadyForPickup
+
+    return execute(cli, MarkReadyForPickup(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
+
+
+@command(app, "collected")
+def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = "", dry_run: DryRun = False) -> int:
+    """Report that the customer collected a store pickup parcel. A worker then captures its payment."""
+    from orderwright.application.commands.parcels import MarkCollected
+
+    return execute(cli, MarkCollected(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
 
 
 @command(app, "short")

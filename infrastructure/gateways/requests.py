@@ -29,7 +29,7 @@ class Assess(TypedDict):
     customer_id: CustomerId
     amount: Amount
     currency: Currency
-    country: Annotated[Country, Field(description="Destination country")]
+    country: Annotated[Country, Field(description="Destination country; ZZ for a store pickup without an address")]
 
 
 class Authorize(TypedDict):

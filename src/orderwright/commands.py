@@ -3,7 +3,14 @@
 from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery, ReportShortPick, ShipParcel
+from orderwright.application.commands.parcels import (
+    DeliveryOutcome,
+    MarkCollected,
+    MarkReadyForPickup,
+    RecordDelivery,
+    ReportShortPick,
+    ShipParcel,
+)
 from orderwright.application.commands.payments import (
     ChangePaymentToken,
     Collection,
@@ -35,6 +42,8 @@ __all__ = [
     "HoldOrder",
     "HoldReason",
     "KeyConflict",
+    "MarkCollected",
+    "MarkReadyForPickup",
     "Money",
     "ReceiveDelivery",
     "ReceiveStock",

@@ -158,6 +158,7 @@ SHAPES: dict[str, dict[str, Any]] = {
     "LabelFailed": FAILURE,
     "PickStarted": {**INTENT, "due": "timestamp"},
     "PickAccepted": {**RESPONSE, "reference": "text"},
+    "ReadyForPickup": {"due": "timestamp", "by": "nonblank", "at": "timestamp"},
     "PickRefused": FAILURE,
     "StandDownStarted": INTENT,
     "PickWithdrawn": RESPONSE,
@@ -237,7 +238,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "AuthorizationStarted": {**SHAPES["AuthorizationStarted"], "token?": "nonblank"},
     "Authorized": {**SHAPES["Authorized"], "one_capture?": "flag", "one_use?": "flag", "taken?": "text"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
-    "FulfillmentCreated": {**SHAPES["FulfillmentCreated"], "sender?": {"service", "person"}},
+    "FulfillmentCreated": {**SHAPES["FulfillmentCreated"], "sender?": {"service", "person", "customer"}},
     "LabelPurchased": {**SHAPES["LabelPurchased"], "followed?": "flag"},
     "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
     "LinesCancelled": {**SHAPES["LinesCancelled"], "reduced?": [ASSIGNMENT], "backorders?": [BACKORDER]},
@@ -255,7 +256,8 @@ SHAPES_3: dict[str, dict[str, Any]] = {
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }
 SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
-SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4}
+SHAPES_5: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_4["OrderPlaced"], "pickup_at?": "nonblank"}}
+SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5}
 META = {"command_id": "nonblank", "causation_id": "text", "correlation_id": "text", "actor": "text", "audit": "text"}
 
 _KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")

@@ -104,6 +104,7 @@ _FULFILLMENT = """
     recalling    StandDownRefused       leaving
     recalling    CallNotDone            picking
     picking      PickWithdrawn          labelled
+    picking      ReadyForPickup         picking
     picking      ShortPicked            picking
     picking      StoodDown              owed
     created      UnitsSplitOff          created

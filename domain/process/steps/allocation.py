@@ -48,6 +48,11 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
         return StepResult(again_after=due - context.now)
     demand, digital = split_physical_and_digital(order)
     warehouses = warehouse_selection.rank_warehouses(context.warehouses, placed.country)
+    sender = context.policy.sender
+    if placed.service is orders.Service.PICK_UP and context.warehouses:
+        store, sender = placed.pickup_at or context.warehouses[0].id, "customer"
+        if not (warehouses := [warehouse for warehouse in context.warehouses if warehouse.id == store]):
+            return _hold_for_unknown_store(view, store, context)
     available = {
         (warehouse.id, sku): context.stock[stock_stream(warehouse.id, sku)].available_to(key.order_id)
         for warehouse in warehouses
@@ -69,10 +74,14 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
     )
     changes = on_order(view, command)
     for assignment in assignments:
-        changes += create_parcel(
-            view, assignment, context.policy.sender if assignment.warehouse else "carrier", context
-        )
+        changes += create_parcel(view, assignment, sender if assignment.warehouse else "carrier", context)
     return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
+
+
+def _hold_for_unknown_store(view: OrderView, store: str, context: Context) -> StepResult:
+    note = f"the pickup store {store} is not in the warehouses setting; add it and release the order, or cancel it"
+    hold = orders.PlaceHold(reason=orders.HoldReason.OTHER, note=note, by="warehouse", at=context.now)
+    return StepResult(changes=on_order(view, hold))
 
 
 def _pause_backorders(view: OrderView, context: Context) -> StepResult:

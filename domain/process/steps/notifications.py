@@ -45,10 +45,14 @@ def conclude_notify(_view: OrderView, key: RunKey, response: outside.Answer, con
     return StepResult(changes=((process_stream(key.order_id), (done,)),))
 
 
-def _email_content(view: OrderView, key: RunKey) -> EmailContent:
+def _email_content(view: OrderView, key: RunKey) -> EmailContent:  # noqa: PLR0911 - one case per email
     match key.ordinal:
         case Template.SHIPPED:
             return _shipped_email(view, key.part)
+        case Template.READY_FOR_PICKUP:
+            parcel = view.fulfillments[key.part]
+            store = parcel.created.warehouse if parcel.created else ""
+            return "ready_for_pickup", (_lines_variable(parcel.units), ("store", store))
         case Template.PLACED:
             placed = require_placed(view)
             ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]

@@ -52,7 +52,7 @@ def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
         return deferral
     due = context.now + context.policy.pick_within
     start = fulfillments.StartPick(due=due, at=context.now)
-    if parcel.created and parcel.created.sender == "person":
+    if parcel.created and parcel.created.sender in {"person", "customer"}:
         return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordPick(at=context.now)))
     changes = on_fulfillment(view, key.part, start)
     request = outside.PickParcel(

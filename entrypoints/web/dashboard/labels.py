@@ -111,11 +111,13 @@ def status(name: str) -> str:
     return _STATUSES.get(name) or spaced(name).lower()
 
 
-def email_description(part: int, ordinal: int) -> str:
+def email_description(part: int, ordinal: int) -> str:  # noqa: PLR0911 - one case per email
     """Describe the customer email that a notify run sent."""
     match ordinal:
         case Template.SHIPPED:
             return f"parcel {part} shipped"
+        case Template.READY_FOR_PICKUP:
+            return f"parcel {part} ready for pickup"
         case Template.PLACED:
             return "order confirmation"
         case Template.DELAYED:

@@ -70,6 +70,8 @@ ROUTES = (
     Route("/slips", "slips", OPERATE, warehouse.slips),
     Route("/slip/<int:number>/<key:order_id>", "slip", OPERATE, warehouse.slip),
     *_action("/shipped/<int:number>/<key:order_id>", "shipped", warehouse.shipped, warehouse.report_form),
+    *_action("/ready/<int:number>/<key:order_id>", "ready", warehouse.ready, warehouse.report_form),
+    *_action("/collected/<int:number>/<key:order_id>", "collected", warehouse.collected, warehouse.report_form),
     *_action("/short/<int:number>/<key:order_id>", "short", warehouse.short, warehouse.report_form),
     Route("/dead-letters", "dead_letters", LOOK, dead_letters.index),
     Route("/dead-letters", "dead_letters_bulk", ADMINISTER, dlq_bulk.process_batch, "POST", dead_letters.index),

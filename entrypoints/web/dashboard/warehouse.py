@@ -3,7 +3,7 @@
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
+from orderwright.application.commands.parcels import MarkCollected, MarkReadyForPickup, ReportShortPick, ShipParcel
 from orderwright.application.commands.result import Status
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.pick_list import PickListEntry
 
 PAGE_SIZE = 50
+MAX_READY = 500
 
 
 def index(context: RequestContext) -> Page:
@@ -26,6 +27,7 @@ def index(context: RequestContext) -> Page:
             totals[parcel["warehouse"], line["sku"], line["name"]] += line["quantity"]
     data = {
         "parcels": parcels,
+        "ready": [_row(p) for p in runtime.queries.pick_list.waiting(warehouse=warehouse, limit=MAX_READY, ready=True)],
         "totals": sorted(totals.items()),
         "warehouse": warehouse,
         "warehouses": [configured.id for configured in runtime.settings.warehouses],
@@ -72,6 +74,17 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
     return _confirm(context, command, "has shipped", "Ship {units}")
 
 
+def ready(context: RequestContext, number: int, order_id: str) -> ViewResult:
+    """Report that a store pickup parcel is ready."""
+    command = MarkReadyForPickup(order_id, parcel=number)
+    return _confirm(context, command, "is ready for pickup", "Mark {units} ready for pickup")
+
+
+def collected(context: RequestContext, number: int, order_id: str) -> ViewResult:
+    """Report that the customer collected a parcel."""
+    return _confirm(context, MarkCollected(order_id, parcel=number), "was collected", "Mark {units} collected")
+
+
 def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report units as missing from the shelf."""
     command = ReportShortPick(order_id, parcel=number, lines=lines(context.request))
@@ -107,7 +120,11 @@ def _row(parcel: "PickListEntry") -> dict[str, Any]:
 
 
 def _confirm(
-    context: RequestContext, command: ShipParcel | ReportShortPick, outcome: str, action: str, warning: str = ""
+    context: RequestContext,
+    command: ShipParcel | ReportShortPick | MarkReadyForPickup | MarkCollected,
+    outcome: str,
+    action: str,
+    warning: str = "",
 ) -> ViewResult:
     subject = f"Parcel {command.parcel} of order {command.order_id}"
     done = Redirect(f"{subject} {outcome}.", "warehouse", {"warehouse": context.request.form.get("warehouse") or None})

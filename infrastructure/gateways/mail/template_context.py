@@ -23,6 +23,7 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "order_placed": tuple({**lines, "amount": "1990", "currency": "EUR"} for lines in _LINES),
     "order_delayed": _LINES,
     "parcel_shipped": ({"tracking": "1Z999", "carrier": "UPS"}, {"tracking": "1Z999"}, {"tracking": ""}),
+    "ready_for_pickup": tuple({**lines, "store": "MAIN"} for lines in _LINES),
     "payment_declined": ({},),
     "payment_unfinished": ({},),
     "order_cancelled": _REASONS,
@@ -31,7 +32,7 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
 }
 """Every email template name, with sample variables that exercise its branches during validation."""
 
-OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed"})
+OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "ready_for_pickup"})
 """Emails that not every shop sends. A language may omit them, in which case English is used."""
 
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u061c\u202a-\u202e\u2066-\u2069\ud800-\udfff]")

@@ -111,15 +111,16 @@ class ReadModelQueries:
         return [StockRow(*row) for row in self._rows("stock", arguments)]
 
     def picking(
-        self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100
+        self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False
     ) -> list[tuple[str, int, int]]:
-        """Return (order ID, parcel number, position) for parcels that await shipment.
+        """Return (order ID, parcel number, position) for parcels that await shipment or, with `ready`, pickup.
 
         `after` is the last (position, parcel number) of the previous page.
         """
         arguments = {
             "stages": [stage for stage in STAGES if stage not in {"closed", "cancelled"}],
             "warehouse": warehouse,
+            "ready": ready,
             "after": after[0],
             "after_number": after[1],
             "limit": limit,

@@ -39,6 +39,7 @@ JOIN stock_backorders_v1 q USING (warehouse, sku, order_id)
 SELECT s.order_id, (p ->> 'number')::int, s.placed_position
 FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
 WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking' AND NOT s.cancelling AND s.holds = '{}'
+  AND (p ? 'ready_for_pickup') = %(ready)s
   AND (%(warehouse)s::text IS NULL OR p ->> 'warehouse' = %(warehouse)s)
   AND (s.placed_position, (p ->> 'number')::int) > (%(after)s, %(after_number)s)
 ORDER BY s.placed_position, 2
