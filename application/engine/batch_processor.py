@@ -137,7 +137,8 @@ class BatchProcessor:
         for recorded in self.store.read_orders(order_ids):
             events[_order_of(recorded.stream)].append(recorded)
         for order_id in order_ids:
-            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy)
+            traceparent = _traceparent_of(events[order_id])
+            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy, traceparent)
 
     def _required_stock(self, order_id: str, inputs: Inputs, rules: RunnerOptions) -> set[str]:
         """Return the stock streams to lock for this order.
@@ -217,6 +218,13 @@ class BatchProcessor:
         requests = [result.append_request for result, is_idle in zip(results, idle, strict=True) if not is_idle]
         append_results = iter(store.append(requests, holder=holder) if requests else ())
         return [AppendResult(outcome="appended") if is_idle else next(append_results) for is_idle in idle]
+
+
+def _traceparent_of(events: Iterable[RecordedEvent]) -> str:
+    for recorded in events:
+        if recorded.stream.startswith("order-"):
+            return recorded.meta.traceparent
+    return ""
 
 
 def _order_of(stream: str) -> str:

@@ -35,6 +35,7 @@ class Call:
     inquire: bool
     act: bool = True
     act_within: timedelta | None = None
+    traceparent: str = ""
 
 
 @dataclass(slots=True)
@@ -54,11 +55,13 @@ class LoadedOrder(Struct, frozen=True, kw_only=True):
 
     view: OrderView
     desired_runs: Mapping[RunKey, DesiredRun]
+    traceparent: str = ""
 
     @classmethod
-    def of(cls, view: OrderView, policy: Policy) -> Self:
+    def of(cls, view: OrderView, policy: Policy, traceparent: str = "") -> Self:
         """Derive the required runs from the view."""
-        return cls(view=view, desired_runs={desired.key: desired for desired in processes.react(view, policy)})
+        desired_runs = {desired.key: desired for desired in processes.react(view, policy)}
+        return cls(view=view, desired_runs=desired_runs, traceparent=traceparent)
 
     def expedited(self, before: Mapping[RunKey, DesiredRun]) -> list[str]:
         """Return this order's ID in a list if a previously delayed run is now due, otherwise an empty list."""
@@ -77,6 +80,8 @@ class AdvanceResult(Struct, frozen=True, kw_only=True):
     deferred: tuple[Run, ...]
     finished: tuple[RunKey, ...]
     wake_ups: tuple[tuple[Step, str], ...]
+    follow_ups: Collection[RunKey]
+    """The jobs that this worker started without claiming them from the job queue."""
 
 
 def unlimited_capacity(step: Step) -> bool:
@@ -151,6 +156,7 @@ class _OrderRunner:
     def __init__(self, order: LoadedOrder, context: Context, rules: RunnerOptions) -> None:
         self._initial_runs = order.desired_runs
         self._view = order.view
+        self._traceparent = order.traceparent
         self._loaded: LoadedOrder | None = order
         self._context = context
         self._rules = rules
@@ -183,7 +189,7 @@ class _OrderRunner:
             self._attempt(run, lambda: steps.begin(self._view, run, self._context))
             if run.key in self._calls and wants == {run.key: DesiredRun(run.key)}:
                 # Recording an intent does not change the required runs, so skip deriving them again.
-                self._loaded = LoadedOrder(view=self._view, desired_runs=wants)
+                self._loaded = LoadedOrder(view=self._view, desired_runs=wants, traceparent=self._traceparent)
 
     def start_next_runs(self) -> None:
         """Start newly required runs until no more appear."""
@@ -237,6 +243,7 @@ class _OrderRunner:
         return AdvanceResult(
             append_request=unit,
             order=self._current(),
+            follow_ups=self._carried,
             calls=tuple(call for key, call in self._calls.items() if key in wanted and key in owned),
             deferred=tuple(run for run in self._deferred if run.key in carried),
             finished=tuple(run.key for run in settled if run.state != "running"),
@@ -264,7 +271,7 @@ class _OrderRunner:
     def _current(self) -> LoadedOrder:
         """Return the order with all events decided so far applied."""
         if self._loaded is None:
-            self._loaded = LoadedOrder.of(self._view, self._context.policy)
+            self._loaded = LoadedOrder.of(self._view, self._context.policy, self._traceparent)
         return self._loaded
 
     def _attempt(self, run: Run, step: Callable[[], StepResult]) -> None:
@@ -285,7 +292,7 @@ class _OrderRunner:
         if step_result.request is not None:
             inquire = step_result.inquire or run.attempts > 1 or run.crashes > 0
             self._calls[run.key] = Call(
-                run, step_result.request, inquire, step_result.may_resend, step_result.resend_within
+                run, step_result.request, inquire, step_result.may_resend, step_result.resend_within, self._traceparent
             )
         elif step_result.again_after is not None:
             self._rescheduled[run.key] = step_result

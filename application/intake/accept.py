@@ -8,6 +8,7 @@ and pauses notifications. This only delays the orders, because a separate proces
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from time import monotonic
@@ -19,6 +20,7 @@ from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
 from orderwright.application.support.failpoints import reach
+from orderwright.application.support.trace_context import current_traceparent, parse_traceparent
 from orderwright.domain import id_encoding
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, IntakeClosed, Poison, StoreUnavailable
@@ -30,6 +32,8 @@ from orderwright.domain.values import Money
 log = structlog.get_logger()
 
 SendWakeUps = Callable[[Sequence[tuple[Step, str]]], None]
+TraceSubmissions = Callable[[Mapping[str, str]], AbstractContextManager[Mapping[str, str]]]
+"""Wraps an append. It receives each submitter's `traceparent` by order ID and yields the values to store."""
 
 COOLDOWN_S = 5.0
 KEY_TTL_S = 5.0
@@ -89,6 +93,7 @@ class Intake:
         check_payable: Callable[[Money, str], object] = lambda _amount, _token: None,
         before_storing: Callable[[], object] = lambda: None,
         zone: tzinfo = UTC,
+        trace: TraceSubmissions = nullcontext,
     ) -> None:
         self._store = store
         self._is_open = is_open
@@ -99,29 +104,38 @@ class Intake:
         self._key_store = key_store
         self._actor = actor
         self._zone = zone
+        self._trace = trace
         self._clock = clock
         self._cooldown_until = float("-inf")
 
-    def accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
-        """Return one outcome per submission, in order. Safe to retry after `StoreUnavailable` or `IntakeClosed`."""
+    def accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object] | None = None) -> list[Outcome]:
+        """Return one outcome per submission, in order. Safe to retry after `StoreUnavailable` or `IntakeClosed`.
+
+        `traceparents` has one unvalidated header value per submission, and defaults to the caller's current trace.
+        """
         if not self._is_open():
             raise IntakeClosed
+        if traceparents is None:
+            traceparents = [current_traceparent()] * len(batch)
         try:
-            return self._accept(batch)
+            return self._accept(batch, traceparents)
         except (CommandRefused, Poison) as error:
             if len(batch) > 1:
-                return [outcome for order in batch for outcome in self.accept([order])]
+                return [self.accept([order], [parent])[0] for order, parent in zip(batch, traceparents, strict=True)]
             return [_rejection_from_error(batch[0], error)]
 
-    def _accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
+    def _accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
         for order in batch:
             self._validate_payment(order)
         keys_fetched_at = self._clock()
         events = self._encrypted_events(batch)
         first_by_id: dict[str, OrderPlaced] = {}
-        for placed in events:
+        parents: dict[str, str] = {}
+        for placed, parent in zip(events, traceparents, strict=True):
             first_by_id.setdefault(placed.order_id, placed)
-        created = self._append(list(first_by_id.values()), keys_fetched_at)
+            parents.setdefault(placed.order_id, parse_traceparent(parent))
+        with self._trace(parents) as traces:
+            created = self._append(list(first_by_id.values()), keys_fetched_at, traces)
         stored = self._load_orders([order_id for order_id in first_by_id if order_id not in created]) | created
         return [
             self._outcome(order, placed, stored[placed.order_id], created)
@@ -153,9 +167,11 @@ class Intake:
             for order, key in zip(batch, customer_keys, strict=True)
         ]
 
-    def _append(self, placed: Sequence[OrderPlaced], keys_fetched_at: float) -> dict[str, Order]:
+    def _append(
+        self, placed: Sequence[OrderPlaced], keys_fetched_at: float, traceparents: Mapping[str, str]
+    ) -> dict[str, Order]:
         """Append the events and return the newly created orders by ID."""
-        requests = [self._append_request(event) for event in placed]
+        requests = [self._append_request(event, traceparents[event.order_id]) for event in placed]
         self._before_storing()
         if self._clock() - keys_fetched_at > KEY_TTL_S:
             raise StoreUnavailable("the cached encryption keys expired before the orders were stored; try again")
@@ -172,7 +188,7 @@ class Intake:
         )
         return {event.order_id: Order(placed=event, holds={}) for event, _ in new}
 
-    def _append_request(self, placed: OrderPlaced) -> AppendRequest:
+    def _append_request(self, placed: OrderPlaced, traceparent: str) -> AppendRequest:
         stream = order_stream(placed.order_id)
         events = orders.decide(PlaceOrder(placed=placed), orders.DECIDER.initial)
         view = OrderView(
@@ -183,7 +199,13 @@ class Intake:
             lock=placed.order_id,
             expected={stream: NO_STREAM},
             events=[(stream, event) for event in events],
-            meta=Meta(command_id=command, causation_id=command, correlation_id=placed.order_id, actor=self._actor),
+            meta=Meta(
+                command_id=command,
+                causation_id=command,
+                correlation_id=placed.order_id,
+                actor=self._actor,
+                traceparent=traceparent,
+            ),
             wanted=tuple(react(view, self._policy)),
         )
 

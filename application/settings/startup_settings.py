@@ -5,6 +5,7 @@ valid name. A secret can be read from a file named by `ORDERWRIGHT_<NAME>_FILE`,
 """
 
 import os
+import re
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -14,7 +15,7 @@ from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
 from zoneinfo import ZoneInfo
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, ValidationError
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr, ValidationError
 
 from orderwright.application.support.secret_files import FileText
 from orderwright.application.support.text_files import UnreadableTextError, read_text
@@ -65,6 +66,7 @@ _EXPECTED_FORMATS = {
     "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
     "projections": "module:Class, such as shop.reports:DailyRevenue",
+    "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
     "mail_language": "a language tag, such as en or pt-BR",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
     "web_proxy": "an IP address or network, such as 10.0.0.0/8",
@@ -84,6 +86,20 @@ def _validate_time_zone(name: str) -> str:
         if name == "UTC" or ZoneInfo(name).key != "localtime":  # `localtime` differs between hosts
             return name
     raise ValueError(f"unknown time zone {name[:40]!a}; use an IANA name such as Europe/Berlin (requires tzdata)")
+
+
+def parse_metrics_address(address: str) -> tuple[str, range]:
+    """Return the host and the ports of `[HOST:]PORT[-PORT]`. Raises `ValueError`."""
+    match = re.fullmatch(r"(?:([\w.-]+|\[[0-9a-fA-F:.]+\]):)?(\d{1,5})(?:-(\d{1,5}))?", address, re.ASCII)
+    if match and (ports := range(int(match[2]), int(match[3] or match[2]) + 1)) and ports[-1] <= 65_535:
+        return match[1] or "127.0.0.1", ports
+    raise ValueError(f"{address[:60]!a} is invalid; use a host and a port or port range, such as 127.0.0.1:9461-9470")
+
+
+def _validate_metrics_address(address: object) -> str:
+    if address != "":
+        parse_metrics_address(str(address))
+    return str(address)
 
 
 class WarehouseSettings(BaseModel):
@@ -265,6 +281,15 @@ class Settings(BaseModel):
         "auto", description="log format; auto selects pretty on a terminal and json otherwise"
     )
     log_level: Literal["debug", "info", "warning", "error"] = "info"
+    # Not `metrics_port`: Kubernetes sets ORDERWRIGHT_METRICS_PORT if a Service is named orderwright-metrics.
+    metrics_address: Annotated[str, BeforeValidator(_validate_metrics_address)] = Field(
+        "",
+        description="where each process serves Prometheus metrics, e.g. 127.0.0.1:9461-9470; it uses the first free "
+        "port of a range",
+    )
+    otlp_endpoint: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
+        "", description="base URL of the OTLP/HTTP collector that receives traces (requires the `otel` extra)"
+    )
 
     call_deadline_s: CallSeconds = Field(5.0, description="total timeout of one call to an external service")
     call_threads: Annotated[int, Field(ge=0, le=1000)] = Field(

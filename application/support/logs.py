@@ -11,11 +11,12 @@ from typing import Any, Literal, TextIO
 
 import structlog
 
+from orderwright.application.support.trace_context import current_traceparent, parse_traceparent
 from orderwright.domain.id_encoding import decode_id
 
 ALLOWED = frozenset(
     {
-        "event", "level", "timestamp", "logger", "exception", "exc_info",
+        "event", "level", "timestamp", "logger", "exception", "exc_info", "trace_id", "span_id",
         "order_id", "correlation_id", "causation_id", "event_id", "message_id", "run", "runs", "step", "worker",
         "holder", "epoch", "attempt", "attempts", "reason", "failures", "orders", "events", "batches", "conflicts",
         "fenced", "dead", "swept", "wake_ups", "queue", "size", "sha256", "position", "projection", "name", "port",
@@ -41,6 +42,7 @@ def configure(
         structlog.processors.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
         structlog.processors.format_exc_info,
+        _add_trace_ids,
         _drop_unlisted_keys,
         _sanitize,
     ]
@@ -70,6 +72,13 @@ class _StructlogHandler(logging.Handler):
         except Exception:  # noqa: BLE001 - a malformed log call must not break the caller
             message = str(record.msg)
         structlog.get_logger().log(record.levelno, message, logger=record.name, exc_info=record.exc_info)
+
+
+def _add_trace_ids(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+    """Add the IDs from the entry's `traceparent` or the current one, so that log viewers can link to the trace."""
+    if traceparent := parse_traceparent(entry.pop("traceparent", "")) or current_traceparent():
+        entry["trace_id"], entry["span_id"] = traceparent.split("-")[1:3]
+    return entry
 
 
 def _drop_unlisted_keys(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:

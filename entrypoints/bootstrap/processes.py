@@ -61,6 +61,7 @@ def step_worker(
         breakers=runtime.breakers.breakers("worker"),
         rates=runtime.breakers.call_rates(),
         inbox=inbox,
+        telemetry=runtime.monitoring.worker_telemetry(),
         heartbeat=heartbeat,
     )
 
@@ -81,6 +82,7 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
         check_payable=payment_validator(runtime.settings),
         before_storing=before_storing,
         zone=runtime.settings.zone,
+        trace=runtime.monitoring.submission_tracer(),
     )
 
 

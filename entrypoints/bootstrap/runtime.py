@@ -18,6 +18,7 @@ from orderwright.entrypoints.bootstrap.dead_letters import dead_letter_manager
 from orderwright.entrypoints.bootstrap.external_services import Gateway
 from orderwright.entrypoints.bootstrap.maintenance import Maintenance
 from orderwright.entrypoints.bootstrap.messaging import Messaging
+from orderwright.entrypoints.bootstrap.monitoring import Monitoring
 from orderwright.entrypoints.bootstrap.privacy import Customers
 from orderwright.entrypoints.bootstrap.queries import Queries
 from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
@@ -35,6 +36,7 @@ class Runtime:
         exit_stack = self._exit_stack = ExitStack()
         self.settings = settings
         self.storage = Storage(settings, exit_stack)
+        self.monitoring = Monitoring(settings, exit_stack)
         self.messaging = Messaging(settings, self.storage, exit_stack)
         self.broker_admin = BrokerAdmin(self.messaging)
         self.coordination = Coordination(settings, self.storage, exit_stack)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
 from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
 from orderwright.application.ports.messaging import Consumer, Inbound, Publisher
 from orderwright.application.settings.runtime_settings import EffectiveSettings
@@ -50,6 +51,7 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
     breakers: FleetBreakers,
     rates: CallRates,
     heartbeat: HeartbeatPort | None,
+    telemetry: Telemetry,
     inbox: "InboxProcessor | None" = None,
 ) -> "WorkerRole":
     """Build a worker for these steps that applies live settings changes."""
@@ -70,6 +72,7 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
         grants=rate_limiter,
         wakeups=WakeUpQueues(consumer, settings.steps, queue_of),
         heartbeat=heartbeat,
+        telemetry=telemetry,
         prepare=gateways.prepare,
         cooperative_services=cooperative_services,
     )

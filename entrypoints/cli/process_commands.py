@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Protocol
 
 import typer
 
+from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command, setting
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
@@ -50,7 +51,7 @@ def serve(cli: Cli, name: str, create_role: "Callable[[Runtime, HeartbeatPort], 
             stop_with_parent()
         with cli.runtime() as runtime:
             heartbeat = runtime.heartbeat(name)
-            role = create_role(runtime, heartbeat)
+            role = create_role(runtime, runtime.monitoring.serve_metrics(canonical_name(name), heartbeat))
             stopper.on_stop(heartbeat.drain)
             stopper.on_stop(role.stop)
             with exit_on_thread_error():

@@ -23,6 +23,7 @@ from orderwright.application.ports.messaging import (
 )
 from orderwright.application.submission import OrderSubmission, parse_order
 from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.trace_context import trace_headers
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
 
 if TYPE_CHECKING:
@@ -130,7 +131,13 @@ class BrokerTransport:
 
     def _register(self, document: bytes) -> "_PendingRequest":
         correlation_id = uuid4().hex
-        message = Outbound(queue=INTAKE_QUEUE, body=document, correlation_id=correlation_id, reply_to=self._reply_to)
+        message = Outbound(
+            queue=INTAKE_QUEUE,
+            body=document,
+            correlation_id=correlation_id,
+            reply_to=self._reply_to,
+            headers=trace_headers(),
+        )
         pending = self._pending[correlation_id] = _PendingRequest(correlation_id, message)
         return pending
 

@@ -10,6 +10,7 @@ from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Response
 
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.trace_context import use_traceparent
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
@@ -45,6 +46,12 @@ class Mount(NamedTuple):
     startup_path: Callable[[], str] | None = None
 
 
+def _metrics(runtime: Runtime) -> Mount:
+    from orderwright.entrypoints.bootstrap.metrics_endpoint import metrics_application
+
+    return Mount("/metrics", metrics_application(runtime))
+
+
 def _webhooks(runtime: Runtime) -> Mount:
     application, processor = create_webhooks(runtime)
     return Mount("/webhooks", application, processor)
@@ -55,7 +62,11 @@ def _dashboard(runtime: Runtime) -> Mount:
     return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 
-MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {"webhooks": _webhooks, "dashboard": _dashboard}
+MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
+    "webhooks": _webhooks,
+    "dashboard": _dashboard,
+    "metrics": _metrics,
+}
 
 
 class WebRole:
@@ -64,7 +75,11 @@ class WebRole:
     def __init__(self, mounts: Sequence[Mount], address: Address, *, grace_s: float, heartbeat: HeartbeatPort) -> None:
         self._tasks = [mount.task for mount in mounts if mount.task is not None]
         self._server = Server(
-            _dispatcher(mounts, self._is_ready), address, grace_s=grace_s, heartbeat=heartbeat, is_ready=self._is_ready
+            _with_trace_context(_dispatcher(mounts, self._is_ready)),
+            address,
+            grace_s=grace_s,
+            heartbeat=heartbeat,
+            is_ready=self._is_ready,
         )
         self.port = self._server.port
         self._host = address.host if address.host not in WILDCARD_HOSTS else "127.0.0.1"
@@ -102,6 +117,16 @@ def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> "WSGIA
     default = by_prefix.pop("", Response("not found\n", 404))
     by_prefix |= {old: by_prefix[new] for old, new in PATH_PREFIXES.items() if new in by_prefix}
     return DispatcherMiddleware(default, {**by_prefix, "/healthz": _health(is_ready)})
+
+
+def _with_trace_context(application: "WSGIApplication") -> "WSGIApplication":
+    """Handle each request in the trace that its `traceparent` header names."""
+
+    def respond(environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+        with use_traceparent(environ.get("HTTP_TRACEPARENT")):
+            return application(environ, start_response)
+
+    return respond
 
 
 def _health(is_ready: Callable[[], bool]) -> "WSGIApplication":

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from orderwright.application.support.greenlets import run_blocking
 from orderwright.application.support.socket_deadline import Watchdog, watchdog
+from orderwright.application.support.trace_context import current_traceparent
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
 from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
 from orderwright.infrastructure.gateways.proxy import proxy_for
@@ -78,6 +79,8 @@ class ConnectionPool:
             connection.close()
 
     def _request_head(self, method: str, path: str, extra: str) -> bytes:
+        if traceparent := current_traceparent():
+            extra += f"traceparent: {traceparent}\r\n"
         return (
             f"{method} {self._prefix}{path} HTTP/1.1\r\nhost: {self._name}\r\naccept: application/json\r\n"
             f"accept-encoding: identity\r\nuser-agent: orderwright\r\n{self._headers}{extra}\r\n"

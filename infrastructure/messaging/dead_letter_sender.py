@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from orderwright.application.ports.dead_letters import BODY_LIMIT, UNREADABLE_LIMIT
 from orderwright.application.ports.messaging import Inbound, Outbound, Publisher
+from orderwright.application.support.trace_context import trace_headers
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +42,7 @@ class DeadLetterSender:
             message_id=inbound.message_id,
             correlation_id=inbound.correlation_id,
             reply_to=inbound.reply_to,
+            headers=trace_headers(inbound.headers),
         )
         self.publisher.publish([copy])
         inbound.ack()

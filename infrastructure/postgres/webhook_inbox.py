@@ -71,6 +71,12 @@ class PostgresWebhookInbox:
             [row] = connection.execute(_SQL["counts"]).fetchall()
         return WebhookCounts(*row)
 
+    def lag_s(self) -> float:
+        """Return the age of the oldest unprocessed webhook, or 0 if there is none."""
+        with self._connection() as connection:
+            [(lag_s,)] = connection.execute(_SQL["lag"]).fetchall()
+        return float(lag_s)
+
     def _update(self, name: str, webhook: WebhookEvent, trouble: str, **extra: Any) -> None:  # noqa: ANN401 - columns
         arguments = {
             "service": webhook.service,

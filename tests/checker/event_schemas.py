@@ -258,7 +258,14 @@ SHAPES_3: dict[str, dict[str, Any]] = {
 SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
 SHAPES_5: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_4["OrderPlaced"], "pickup_at?": "nonblank"}}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5}
-META = {"command_id": "nonblank", "causation_id": "text", "correlation_id": "text", "actor": "text", "audit": "text"}
+META = {
+    "command_id": "nonblank",
+    "causation_id": "text",
+    "correlation_id": "text",
+    "actor": "text",
+    "audit": "text",
+    "traceparent": "text",
+}
 
 _KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 _FULFILLMENT = re.compile(rf"{_KEY.pattern}\+[1-9]\d*")

@@ -70,7 +70,7 @@ class DeadLetters(Protocol):
 class Acceptor(Protocol):
     """The intake operation that stores a batch of orders."""
 
-    def accept(self, batch: Sequence[OrderSubmission]) -> Sequence[Outcome]: ...
+    def accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object], /) -> Sequence[Outcome]: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +165,7 @@ class IntakeConsumer:
 
     def _process(self, messages: Sequence[ParsedMessage]) -> None:
         backoff = Backoff(within_s=MAX_HOLD_S)
-        outcomes = self._accept([order for message in messages for order in message.orders()], backoff)
+        outcomes = self._accept(messages, backoff)
         if outcomes is None:
             held = [message.inbound for message in messages]
             if backoff.is_expired():
@@ -182,13 +182,15 @@ class IntakeConsumer:
                 [_refused(part) if isinstance(part, Refusal) else next(remaining_outcomes) for part in message.parts],
             )
 
-    def _accept(self, orders: Sequence[OrderSubmission], backoff: Backoff) -> Sequence[Outcome] | None:
+    def _accept(self, messages: Sequence[ParsedMessage], backoff: Backoff) -> Sequence[Outcome] | None:
         """Store the orders. Return None if they must be requeued because the intake is closed or retries ended."""
+        orders = [order for message in messages for order in message.orders()]
+        traceparents = [message.inbound.headers.get("traceparent") for message in messages for _ in message.orders()]
         if not orders:
             return []
         while True:
             try:
-                return self._intake.accept(orders)
+                return self._intake.accept(orders, traceparents)
             except IntakeClosed:
                 self._sync_pause_state()
                 self._stop.wait(POLL_INTERVAL_S)

@@ -11,6 +11,7 @@ from typing import Protocol
 from orderwright.application.breakers.interfaces import Breakers, Grants
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.order_runner import Call
+from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.store import JobQueue
 from orderwright.application.support.randomness import default_rng
@@ -58,5 +59,6 @@ class Dependencies:
     grants: Grants
     wakeups: WakeUpSource = field(default_factory=UnfilteredWakeUps)
     prepare: Callable[[Iterable[Request]], object] = lambda _requests: None
+    telemetry: Telemetry = NO_TELEMETRY
     clock: Callable[[], float] = time.monotonic
     random: Callable[[], float] = default_rng.random

@@ -116,6 +116,7 @@ class WorkerLoop:
         rules = self._rules(inputs)
         parts = self.batch.process(inputs, rules) if inputs else iter(())
         authorizing: list[str] = []
+        started_at = self._deps.clock()
         while (outcome := self._next_part(parts, inputs)) is not None:
             self._record_progress()
             self.counters.batches += 1
@@ -125,6 +126,7 @@ class WorkerLoop:
                 self._handle_append(result, append_result, inputs.pop(result.append_request.lock))
             committed = [result for result, append_result in outcome if append_result.outcome == "appended"]
             self._send_wakeups(committed)
+            self._deps.telemetry.record_commit(committed, self.alive_at - started_at)
             authorizing += [
                 result.append_request.lock
                 for result in committed
@@ -229,6 +231,7 @@ class WorkerLoop:
             if settled.state not in {"dead", "ready"}:
                 continue
             context = {"order_id": settled.key.order_id, "run": str(settled.key), **ids}
+            context["traceparent"] = result.order.traceparent
             if settled.state == "dead":
                 self.counters.dead += 1
                 log.error("dead letter", reason=settled.error, **context)

@@ -18,6 +18,7 @@ import structlog
 
 from orderwright.application.breakers.interfaces import AllClosed, Gate
 from orderwright.application.engine.order_runner import Call
+from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.support.failpoints import reach
 from orderwright.application.support.greenlets import GreenletScheduler
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
@@ -71,6 +72,7 @@ class CallDispatcher:
         service_limits: Mapping[str, ServiceLimit] | None = None,
         clock: Callable[[], float] = time.monotonic,
         fail: Callable[[BaseException], None] = log.error,
+        telemetry: Telemetry = NO_TELEMETRY,
         lease: Callable[[], int | None] = lambda: 0,
         cooperative_services: frozenset[str] = frozenset(),
     ) -> None:
@@ -82,6 +84,7 @@ class CallDispatcher:
         self._service_limits = service_limits or {}
         self._clock = clock
         self._fail = fail
+        self._telemetry = telemetry
         self._lease = lease
         self._pool_size = 0
         self._inline_queue: deque[QueuedCall] = deque()
@@ -185,7 +188,7 @@ class CallDispatcher:
                 self._deliver(call.run, error)
             return
         started_at = self._clock()
-        response = self._call_service(queued)
+        response = self._telemetry.trace_call(call, lambda: self._call_service(queued))
         if caller.end() is not None:
             self._report(dependency, call.run, response, self._clock() - started_at)
 
@@ -226,6 +229,7 @@ class CallDispatcher:
 
     def _report(self, dependency: str, run: Run, response: Answer | Exception, elapsed_s: float) -> None:
         self._breakers.report(dependency, run, response if isinstance(response, Exception) else None, elapsed_s)
+        self._telemetry.record_call(run.key.step, response, elapsed_s)
         self._deliver(run, response)
 
     def _abandon(self, pool: CallPool, caller: Caller, now: float) -> None:

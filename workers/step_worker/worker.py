@@ -17,6 +17,7 @@ from dataclasses import asdict
 import structlog
 
 from orderwright.application.breakers.interfaces import AllClosed, Breakers, Grants
+from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
@@ -64,6 +65,7 @@ class StepWorker:
         grants: Grants | None = None,
         wakeups: WakeUpSource | None = None,
         heartbeat: HeartbeatPort | None = None,
+        telemetry: Telemetry = NO_TELEMETRY,
         prepare: Callable[[Iterable[Request]], object] = lambda _requests: None,
         cooperative_services: frozenset[str] = frozenset(),
     ) -> None:
@@ -81,6 +83,7 @@ class StepWorker:
             timeout_s=settings.call_limit.total_seconds(),
             service_limits=settings.service_limits,
             fail=self.fail,
+            telemetry=telemetry,
             lease=self.lease.current_epoch,
             cooperative_services=cooperative_services,
         )
@@ -94,6 +97,7 @@ class StepWorker:
             grants=self._grants,
             wakeups=wakeups or UnfilteredWakeUps(),
             prepare=prepare,
+            telemetry=telemetry,
         )
         self.loop = WorkerLoop(deps, settings)
         self._settings = settings

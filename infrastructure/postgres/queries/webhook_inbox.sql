@@ -59,6 +59,10 @@ SELECT EXISTS (
     WHERE r.order_id = %(order)s AND r.step = ANY (%(steps)b::text[]) AND r.part = coalesce(%(part)s, r.part)
         AND r.state = 'running')
 
+-- name: lag
+SELECT coalesce(extract(epoch FROM clock_timestamp() - min(h.received_at)), 0)::double precision
+FROM hints h WHERE h.followed_at IS NULL
+
 -- name: counts
 SELECT count(*) FILTER (WHERE h.received_at > clock_timestamp() - interval '1 day'),
     count(*) FILTER (WHERE h.followed_at IS NULL AND h.received_at < clock_timestamp() - interval '5 min'),

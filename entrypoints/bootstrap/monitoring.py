@@ -1,0 +1,63 @@
+"""Build a process's metrics and tracing. Their libraries are imported only if the settings enable them."""
+
+from contextlib import ExitStack, nullcontext
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+import structlog
+
+from orderwright.application.engine.telemetry import Telemetry
+from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
+
+if TYPE_CHECKING:
+    from prometheus_client import CollectorRegistry
+
+    from orderwright.application.intake.accept import TraceSubmissions
+    from orderwright.infrastructure.monitoring.tracing import OtlpTracer
+
+log = structlog.get_logger()
+
+
+class Monitoring:
+    """Factory for the metrics server and the tracer, which close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
+        self._settings = settings
+        self._exit_stack = exit_stack
+        self._registry: CollectorRegistry | None = None
+
+    def serve_metrics(self, role: str, heartbeat: HeartbeatPort) -> HeartbeatPort:
+        """Listen on `metrics_address`, if set. Return the heartbeat that the role must use. Raises `Misconfigured`."""
+        if not self._settings.metrics_address:
+            return heartbeat
+        from orderwright.infrastructure.monitoring.process_metrics import HeartbeatMetrics, metrics_server
+
+        host, ports = parse_metrics_address(self._settings.metrics_address)
+        self._registry = self._exit_stack.enter_context(metrics_server(host, ports))
+        return HeartbeatMetrics(heartbeat, role, self._registry)
+
+    def worker_telemetry(self) -> Telemetry:
+        """Create the worker's instrumentation. It includes metrics only after `serve_metrics`."""
+        if self._registry is None:
+            return Telemetry(tracer=self._tracer)
+        from orderwright.infrastructure.monitoring.worker_metrics import PrometheusWorkerMetrics
+
+        return Telemetry(metrics=PrometheusWorkerMetrics(self._registry), tracer=self._tracer)
+
+    def submission_tracer(self) -> "TraceSubmissions":
+        """Return the intake's instrumentation."""
+        return self._tracer.trace_submissions if self._tracer else nullcontext
+
+    @cached_property
+    def _tracer(self) -> "OtlpTracer | None":
+        if not self._settings.otlp_endpoint:
+            return None
+        try:
+            from orderwright.infrastructure.monitoring.tracing import OtlpTracer
+        except ImportError:  # a checkout application that shares the settings file must still submit orders
+            log.warning("otlp_endpoint is set, but tracing needs more packages: pip install 'orderwright[otel]'")
+            return None
+        tracer = OtlpTracer(self._settings.otlp_endpoint)
+        self._exit_stack.callback(tracer.close)
+        return tracer

@@ -1,0 +1,112 @@
+"""Prometheus metrics for the state of the whole pipeline, read from the database during a scrape.
+
+The queries read running totals and open work. Their cost does not depend on the number of finished orders.
+"""
+
+import threading
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+import structlog
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.registry import Collector
+
+from orderwright.application.breakers.model import State
+from orderwright.application.breakers.operator_actions import BreakerView
+from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.application.support.ttl_cache import TtlCache
+from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.process.attention import Kind
+from orderwright.domain.process.jobs import Step, StepQueueStats
+from orderwright.domain.process.steps.definitions import DEPENDENCY
+
+log = structlog.get_logger()
+
+CACHE_S = 2.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PipelineState:
+    """The query results of one scrape."""
+
+    orders: Mapping[str, int]
+    steps: Sequence[StepQueueStats]
+    paused: frozenset[Step]
+    breakers: Sequence[BreakerView]
+    attention: Mapping[Kind, int]
+    projections: Sequence[ProjectionStatus]
+    incoming_webhook_lag_s: float
+
+
+class PipelineCollector(Collector):
+    """Concurrent scrapes share one read. After a failed read, it exports only `orderwright_database_up`."""
+
+    def __init__(self, read: Callable[[], PipelineState]) -> None:
+        self._read = read
+        self._lock = threading.Lock()
+        self._cached = TtlCache(CACHE_S, self._load)
+
+    def collect(self) -> Iterable[Metric]:
+        with self._lock:
+            return self._cached()
+
+    def _load(self) -> list[Metric]:
+        metrics: list[Metric] = []
+        try:
+            state = self._read()
+        except OrderwrightError as error:
+            log.warning("cannot read the pipeline metrics", reason=str(error))
+        else:
+            metrics = [*_orders(state), *_jobs(state), *_breakers(state), *_projections(state), *_webhooks(state)]
+        return [_gauge("database_up", "Whether the metrics queries succeeded.", "", [(bool(metrics),)]), *metrics]
+
+
+def _orders(state: PipelineState) -> Iterator[Metric]:
+    yield CounterMetricFamily("orderwright_orders_accepted", "Accepted orders.", sum(state.orders.values()))
+    yield _gauge("orders", "Orders in each stage.", "stage", state.orders.items())
+    yield _gauge("dead_letters", "Open dead letters.", "", [(state.attention.get(Kind.DEAD_LETTER, 0),)])
+    items = [(kind, state.attention.get(kind, 0)) for kind in Kind]
+    yield _gauge("attention_items", "Items that need an operator's attention.", "kind", items)
+
+
+def _jobs(state: PipelineState) -> Iterator[Metric]:
+    queues = {step: StepQueueStats(step, 0, 0, 0, 0, 0.0) for step in Step} | {row.step: row for row in state.steps}
+    counts = [
+        (step, name, count)
+        for step, row in queues.items()
+        for name, count in (("due", row.due), ("running", row.running), ("scheduled", row.later), ("dead", row.dead))
+    ]
+    ages = [(step, DEPENDENCY.get(step, "none"), row.oldest_due_s) for step, row in queues.items()]
+    paused = [(step, step in state.paused) for step in Step]
+    yield _gauge("jobs", "Jobs in the queue.", "step state", counts)
+    yield _gauge("oldest_due_job_age_seconds", "How long the oldest due job has waited.", "step service", ages)
+    yield _gauge("step_paused", "Whether an operator paused the step.", "step", paused)
+
+
+def _breakers(state: PipelineState) -> Iterator[Metric]:
+    states = [(breaker.dependency, name, breaker.state is name) for breaker in state.breakers for name in State]
+    forced = [(breaker.dependency, breaker.forced) for breaker in state.breakers]
+    yield _gauge("breaker_state", "Whether the circuit breaker is in this state.", "service state", states)
+    yield _gauge("breaker_forced", "Whether an operator overrides the circuit breaker.", "service", forced)
+
+
+def _projections(state: PipelineState) -> Iterator[Metric]:
+    seconds = [(model.name, model.lag_s) for model in state.projections]
+    events = [(model.name, model.lag_events) for model in state.projections]
+    stopped = [(model.name, model.state == "stopped") for model in state.projections]
+    yield _gauge("projection_lag_seconds", "Age of the oldest unprocessed event.", "projection", seconds)
+    yield _gauge("projection_lag_events", "Distance to the newest event position.", "projection", events)
+    yield _gauge("projection_stopped", "Whether an error stopped the projection.", "projection", stopped)
+
+
+def _webhooks(state: PipelineState) -> Iterator[Metric]:
+    incoming = [(state.incoming_webhook_lag_s,)]
+    yield _gauge("incoming_webhook_lag_seconds", "Age of the oldest unprocessed incoming webhook.", "", incoming)
+
+
+def _gauge(name: str, description: str, labels: str, rows: Iterable[tuple[*tuple[str, ...], float]]) -> Metric:
+    """Build a gauge. `labels` is separated by spaces, and each row holds the label values followed by the value."""
+    gauge = GaugeMetricFamily(f"orderwright_{name}", description, labels=labels.split())
+    for *label_values, value in rows:
+        gauge.add_metric([str(label) for label in label_values], value)
+    return gauge

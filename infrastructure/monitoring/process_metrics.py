@@ -1,0 +1,63 @@
+"""Serve the Prometheus metrics of one process: its health and resource usage, plus those that its role adds."""
+
+import errno
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import structlog
+from prometheus_client import CollectorRegistry, Gauge, ProcessCollector, disable_created_metrics, start_http_server
+
+from orderwright.application.support.heartbeat_probes import READY_S, HeartbeatPort
+from orderwright.domain.errors import Misconfigured
+
+log = structlog.get_logger()
+
+
+@contextmanager
+def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
+    """Serve a new registry on the first free port. Raises `Misconfigured` if the process cannot listen."""
+    disable_created_metrics()  # type: ignore[no-untyped-call]  # they would double the number of counter series
+    registry = CollectorRegistry()
+    ProcessCollector(registry=registry)
+    for port in ports:
+        try:
+            server, _ = start_http_server(port, host.strip("[]"), registry)
+            break
+        except (OSError, UnicodeError) as error:
+            if getattr(error, "errno", None) != errno.EADDRINUSE:
+                raise Misconfigured(f"metrics_address: cannot listen on {host}:{port}: {error}") from None
+    else:
+        raise Misconfigured(
+            "metrics_address: every port is in use; each process on this host needs its own, so set a larger range, "
+            f"such as {host}:{ports[0]}-{ports[-1] + 10}"
+        )
+    log.info("serving metrics", url=f"http://{host}:{server.server_port}/metrics")
+    try:
+        yield registry
+    finally:
+        server.shutdown()
+        server.server_close()
+
+
+class HeartbeatMetrics:
+    """A `HeartbeatPort` decorator that exports the liveness and readiness of a role's main loop."""
+
+    def __init__(self, heartbeat: HeartbeatPort, role: str, registry: CollectorRegistry) -> None:
+        self._heartbeat = heartbeat
+        self._beat_at = time.monotonic()
+        self._reached_at = float("-inf")
+        age = Gauge(
+            "orderwright_heartbeat_age_seconds", "Time since the main loop last ran.", ["role"], registry=registry
+        )
+        ready = Gauge(
+            "orderwright_process_ready", "Whether the process can reach its dependencies.", ["role"], registry=registry
+        )
+        age.labels(role).set_function(lambda: time.monotonic() - self._beat_at)
+        ready.labels(role).set_function(lambda: time.monotonic() - self._reached_at <= READY_S)
+
+    def beat(self, *, reached: bool, at: float | None = None) -> None:
+        self._beat_at = time.monotonic() if at is None else at
+        if reached:
+            self._reached_at = self._beat_at
+        self._heartbeat.beat(reached=reached, at=at)
