@@ -46,8 +46,8 @@ def test_serves_until_sigterm(tmp_path: Path, database: str) -> None:
 @pytest.mark.parametrize(
     ("arguments", "settings", "code", "message"),
     [
-        (["--serve=planets"], {}, 2, "expected a comma-separated list of webhooks and dashboard"),
-        (["--serve="], {}, 2, "expected a comma-separated list of webhooks and dashboard"),
+        (["--serve=planets"], {}, 2, "expected a comma-separated list of webhooks"),
+        (["--serve="], {}, 2, "expected a comma-separated list of webhooks"),
         (
             ["--host=empty..label"],
             {"service_token": "t"},
