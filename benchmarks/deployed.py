@@ -14,7 +14,7 @@ import sys
 import tempfile
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from itertools import cycle, islice
@@ -125,15 +125,18 @@ class Pipeline:
         assert process.returncode == 0, f"{command} failed: {process.stdout}{process.stderr}"
         return process.stdout
 
-    def process_orders(self) -> Result:
-        """Submit the orders and wait until all are closed."""
+    def process_orders(self, submit: Callable[[], object] | None = None) -> Result:
+        """Submit the orders and wait until all are closed. `submit` replaces the submission of the order file."""
         orders = self._deployment.orders
         pids = defaultdict(list, postgres=[postmaster_of(self.dsn)], simulator=[self.simulator.pid])
         for role, process in self._processes:
             pids[role].append(process.pid)
         (wal_start,) = self._row("SELECT pg_current_wal_insert_lsn()")
         meter = CpuMeter(pids)
-        self.cli("submit", "orders.jsonl")
+        if submit:
+            submit()
+        else:
+            self.cli("submit", "orders.jsonl")
         self._wait_until("SELECT NOT EXISTS (SELECT FROM step_runs WHERE state <> 'dead')")
         used = meter.used()
         (wal_bytes,) = self._row("SELECT (pg_current_wal_insert_lsn() - %s::pg_lsn)::float", wal_start)

@@ -1,8 +1,8 @@
 """Compare Orderwright's throughput and CPU time with a Celery chain on RabbitMQ and with a DBOS workflow.
 
-All orders are accepted in advance. Timing runs from the first dispatch to the last close. Orderwright and DBOS use two
-workers; Celery uses one with many child processes. All use the same PostgreSQL settings, and rounds are interleaved.
-`job.py` lists the work that the other systems skip.
+One client submits the same orders to each running system, one at a time. Timing runs from the first stored order to the
+last closed order. Each system has two workers and the same PostgreSQL settings. Orderwright runs with default settings
+and calls the HTTP simulator; `job.py` lists the work that the other systems skip.
 """
 
 import argparse
@@ -22,81 +22,100 @@ from urllib.parse import quote
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from benchmarks.flow import Case, fresh_database, measure
+from benchmarks.deployed import CLOSED_ORDERS, Deployment, deploy
+from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from benchmarks.peers.environment import ROOT, python_with, version_of
-from benchmarks.peers.job import SCHEMA, Job, make_order
+from benchmarks.peers.environment import PACKAGES, ROOT, peer_python
+from benchmarks.peers.job import SCHEMA, SKUS, make_order
 from benchmarks.resource_usage import CpuMeter, postmaster_of
+from orderwright import OrderProducer
 from tests.faults.rabbitmq import pid_of
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 
-ORDERWRIGHT = "orderwright"
+ORDERWRIGHT = "Orderwright"
 WORKERS = 2
-CELERY_CONCURRENCY = 16  # faster than 2 or 8, because each child mostly waits for the broker and the database
 TIMEOUT_S = 900.0
 STOP_TIMEOUT_S = 30.0
-CLOSED = """
-    SELECT count(*), extract(epoch FROM max(recorded_at) - %s)::float, (SELECT count(*) FROM events)
-    FROM events WHERE type = 'OrderClosed'"""
+LATENCIES_MS = (0, 300)
+CELERY, DBOS = "benchmarks.peers.with_celery", "benchmarks.peers.with_dbos"
+CELERY_WORKER = (
+    f"celery -A {CELERY} worker --loglevel ERROR --without-gossip --without-mingle --without-heartbeat "
+    "--concurrency {concurrency}"
+)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Peer:
-    """A system to compare with, and the Python arguments that start a worker (`work`) or dispatch N orders (`send`)."""
+    """A system to compare with. `work` and `send` are the `python -m` arguments of its worker and its client.
 
-    package: str
-    work: Sequence[str]
-    send: Sequence[str]
-    processes: int = 1
+    `concurrency` gives the tasks per worker for each latency. It is high enough that the CPU limits the throughput.
+    """
+
+    name: str
+    work: str
+    send: str
+    concurrency: Mapping[int, int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
-    """The result of one run. `cost_us` is the CPU time per order of the workers, PostgreSQL and the broker."""
+    """The result of one run. `cpu_ms` is per order, for all processes except the client and the simulator."""
 
     per_s: float
-    cost_us: float
+    cpu_ms: float
 
 
-CELERY_WORKER = (
-    f"-m celery -A benchmarks.peers.with_celery worker --pool prefork "
-    f"--concurrency {CELERY_CONCURRENCY} --loglevel ERROR"
-)
 PEERS = (
-    Peer(
-        package="celery",
-        work=[*CELERY_WORKER.split(), "--without-gossip", "--without-mingle", "--without-heartbeat"],
-        send=["-m", "benchmarks.peers.with_celery"],
-    ),
-    Peer(
-        package="dbos",
-        work=["-m", "benchmarks.peers.with_dbos", "work"],
-        send=["-m", "benchmarks.peers.with_dbos"],
-        processes=WORKERS,
-    ),
+    Peer("Celery, gevent", f"{CELERY_WORKER} --pool gevent", CELERY, {0: 32, 300: 200}),
+    Peer("Celery, prefork", f"{CELERY_WORKER} --prefetch-multiplier 64", CELERY, {0: 8}),
+    Peer("DBOS, transactions", f"{DBOS} work", f"{DBOS} with_transactions", {0: 16, 300: 200}),
+    Peer("DBOS, steps only", f"{DBOS} work", f"{DBOS} with_steps", {0: 16, 300: 200}),
 )
 
 
-def measure_orderwright(orders: int) -> Result:
-    results = measure(Case(name="", orders=orders, workers=WORKERS))
-    return Result(per_s=results.flow_per_s, cost_us=results.worker_us + results.postgres_us)
+def measure_orderwright(orders: int, latency_ms: int) -> Result:
+    with deploy(Deployment(orders=orders, latency_ms=latency_ms)) as pipeline:
+        stock = pipeline.simulator.folder / "peer-stock.csv"
+        stock.write_text("warehouse,sku,quantity\n" + "".join(f"MAIN,SKU{n},1000000\n" for n in range(SKUS)))
+        pipeline.cli("stock", "receive", "--file", str(stock), "--delivery", "peers")
+        with OrderProducer.connect(_url(pipeline.dsn, str(conninfo_to_dict(pipeline.dsn)["dbname"]))) as producer:
+            result = pipeline.process_orders(lambda: [producer.submit(_submission(n)) for n in range(orders)])
+    return Result(per_s=result.orders_per_s, cpu_ms=sum(result.cpu_ms.values()) - result.cpu_ms["simulator"])
 
 
-def measure_peer(peer: Peer, orders: int, node: RabbitNode) -> Result:
+def _submission(number: int) -> dict[str, object]:
+    order = make_order(number)
+    return {
+        **{name: order[name] for name in ("order_id", "customer_id", "ship_to")},
+        **{name: order[name]["amount"] for name in ("shipping", "total")},
+        "currency": order["total"]["currency"],
+        "lines": [{name: line[name] for name in ("sku", "quantity", "amount")} for line in order["lines"]],
+        "payment": {"token": order["payment_token"]},
+    }
+
+
+def measure_peer(peer: Peer, orders: int, latency_ms: int, node: RabbitNode) -> Result:
     """Run a peer once on a fresh database."""
     with ExitStack() as stack:
-        dsn = _database(stack.enter_context(fresh_database()))
-        Job(dsn).place(map(make_order, range(orders)))
-        environment = {**os.environ, "DATABASE_URL": dsn, "SYSTEM_URL": _url(dsn, "system"), "BROKER_URL": node.url}
-        python = str(python_with(peer.package))
-        workers = [stack.enter_context(_process([python, *peer.work], environment)) for _ in range(peer.processes)]
+        dsn, concurrency = _database(stack.enter_context(fresh_database())), peer.concurrency[latency_ms]
+        environment = os.environ | {
+            "DATABASE_URL": _url(dsn, "job"),
+            "SYSTEM_URL": _url(dsn, "system"),
+            "BROKER_URL": node.url,
+            "LATENCY_MS": str(latency_ms),
+            "CONCURRENCY": str(concurrency),
+        }
+
+        def start(arguments: str) -> int:
+            return stack.enter_context(_process([str(peer_python()), "-m", *arguments.split()], environment)).pid
+
+        workers = [start(peer.work.format(concurrency=concurrency)) for _ in range(WORKERS)]
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-        pids = [*(worker.pid for worker in workers), postmaster_of(dsn), pid_of(node)]
-        stack.enter_context(_process([python, *peer.send, str(orders)], environment))
-        meter, started = CpuMeter({"all": pids}), monitor.execute("SELECT clock_timestamp()").fetchone()
-        assert started is not None
-        seconds = _wait_until_closed(monitor, orders, started[0])
-        return Result(per_s=orders / seconds, cost_us=meter.used()["all"] / orders * 1e6)
+        pids = [*workers, postmaster_of(dsn), *([pid_of(node)] if peer.send == CELERY else [])]
+        start(f"{peer.send} {orders}")
+        meter = CpuMeter({"all": pids})
+        seconds = _wait_until_closed(monitor, orders)
+        return Result(per_s=orders / seconds, cpu_ms=meter.used()["all"] / orders * 1000)
 
 
 def _database(server: str) -> str:
@@ -128,44 +147,35 @@ def _process(command: Sequence[str], environment: Mapping[str, str]) -> Iterator
         process.wait(STOP_TIMEOUT_S)
 
 
-def _wait_until_closed(monitor: psycopg.Connection[tuple[object, ...]], orders: int, started: object) -> float:
-    """Wait until all orders are closed, verify the event count, and return the seconds from `started` to the end."""
+def _wait_until_closed(monitor: psycopg.Connection, orders: int) -> float:
+    """Wait until all orders are closed, verify the event count, and return the seconds that they took."""
     deadline = time.monotonic() + TIMEOUT_S
     while True:
-        row = monitor.execute(CLOSED, [started]).fetchone()
-        assert row is not None
-        if row[0] == orders:
-            assert row[2] == 17 * orders, f"{row[2]} events of {orders} orders"
-            return float(str(row[1]))
-        assert time.monotonic() < deadline, f"{row[0]} of {orders} orders are closed"
-        time.sleep(0.25)
+        ((closed, seconds),) = monitor.execute(CLOSED_ORDERS)
+        if closed == orders:
+            assert monitor.execute("SELECT count(*) FROM events").fetchone() == (17 * orders,)
+            return seconds
+        assert time.monotonic() < deadline, f"{closed} of {orders} orders are closed"
+        time.sleep(1)
 
 
 def _show(name: str, runs: Sequence[Result], ours: Sequence[Result]) -> None:
     """Print one row. Ratios are computed per round."""
-    ratios = [baseline.per_s / run.per_s for baseline, run in zip(ours, runs, strict=True)]
-    cost_ratios = [run.cost_us / baseline.cost_us for baseline, run in zip(ours, runs, strict=True)]
-    rate, cost = median(run.per_s for run in runs), median(run.cost_us for run in runs) / 1000
-    spread = f"{min(ratios):.1f} - {max(ratios):.1f}"
-    sys.stdout.write(
-        f"{name:28}{rate:>9.0f}{median(ratios):>14.1f}   {spread:14}{cost:>14.1f}{median(cost_ratios):>16.1f}\n"
-    )
+    ratio = median(baseline.per_s / run.per_s for baseline, run in zip(ours, runs, strict=True))
+    rate, cost = median(run.per_s for run in runs), median(run.cpu_ms for run in runs)
+    print(f"{name:24}{rate:>10.0f}{ratio:>14.1f}{cost:>20.1f}", flush=True)
 
 
-def _measure(rounds: int, orders: int, script: Path) -> dict[str, list[Result]]:
-    """Return the results by system name, with Orderwright first."""
-    results: dict[str, list[Result]] = {ORDERWRIGHT: []} | {peer.package: [] for peer in PEERS}
-    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
-        node = RabbitNode(Path(directory), script)
-        node.start()
-        try:
-            for _ in range(rounds):
-                results[ORDERWRIGHT].append(measure_orderwright(orders))
-                for peer in PEERS:
-                    results[peer.package].append(measure_peer(peer, orders, node))
-        finally:
-            node.stop()
-    return results
+def _compare(rounds: int, orders: int, latency_ms: int, node: RabbitNode) -> None:
+    peers = [peer for peer in PEERS if latency_ms in peer.concurrency]
+    results: dict[str, list[Result]] = {ORDERWRIGHT: []} | {peer.name: [] for peer in peers}
+    for _ in range(rounds):
+        results[ORDERWRIGHT].append(measure_orderwright(orders, latency_ms))
+        for peer in peers:
+            results[peer.name].append(measure_peer(peer, orders, latency_ms, node))
+    print(f"\n{f'latency {latency_ms} ms':24}{'orders/s':>10}{'our speedup':>14}{'CPU ms per order':>20}")
+    for name, runs in results.items():
+        _show(name, runs, results[ORDERWRIGHT])
 
 
 def main() -> None:
@@ -179,12 +189,15 @@ def main() -> None:
         parser.exit(1, "RabbitMQ is not installed (Debian: apt install rabbitmq-server)\n")
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
-    names = {ORDERWRIGHT: ORDERWRIGHT} | {peer.package: f"{peer.package} {version_of(peer.package)}" for peer in PEERS}
-    results = _measure(options.rounds, options.orders, script)
-    head = f"{'orders/s':>9}{'our speedup':>14}   {'spread':14}{'ms per order':>14}{'CPU vs. ours':>16}"
-    sys.stdout.write(f"\n{'':28}{head}\n")
-    for name, runs in results.items():
-        _show(names[name], runs, results[ORDERWRIGHT])
+    print("peers:  ", ", ".join(PACKAGES))
+    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
+        node = RabbitNode(Path(directory), script)
+        node.start()
+        try:
+            for latency_ms in LATENCIES_MS:
+                _compare(options.rounds, options.orders, latency_ms, node)
+        finally:
+            node.stop()
 
 
 if __name__ == "__main__":

@@ -1,30 +1,21 @@
-"""Install each compared system with Orderwright in its own virtual environment, independent of our lock files."""
+"""Install the compared systems in a virtual environment of their own, independent of our lock files."""
 
 import subprocess
 import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parent.parent.parent
-HOME = ROOT / ".venv" / "peers"  # `make clean` removes it
+DIRECTORY = ROOT / ".venv" / "peers"  # `make clean` removes it
+PACKAGES = ("celery==5.7.0", "gevent==26.9.0", "dbos==3.9.0", "sqlalchemy==2.1.10")
 
 
-def python_with(package: str) -> Path:
-    """Return the environment's Python. Rebuild it with the package's latest release if pyproject.toml has changed."""
-    directory = HOME / package
-    python, stamp, pyproject = (
-        directory / "bin" / "python",
-        directory / "made-for",
-        (ROOT / "pyproject.toml").read_bytes(),
-    )
-    if not stamp.exists() or stamp.read_bytes() != pyproject:
-        sys.stderr.write(f"installing {package} into {directory}\n")
-        subprocess.run([sys.executable, "-m", "venv", "--clear", directory], check=True)
+def peer_python() -> Path:
+    """Return the environment's Python. Rebuild the environment if `PACKAGES` has changed."""
+    python, stamp = DIRECTORY / "bin" / "python", DIRECTORY / "made-for"
+    if not stamp.exists() or stamp.read_text() != str(PACKAGES):
+        sys.stderr.write(f"installing {', '.join(PACKAGES)} into {DIRECTORY}\n")
+        subprocess.run([sys.executable, "-m", "venv", "--clear", DIRECTORY], check=True)
         install = [python, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "--no-input"]
-        subprocess.run([*install, "--editable", ROOT, package], check=True)
-        stamp.write_bytes(pyproject)
+        subprocess.run([*install, "--editable", ROOT, *PACKAGES], check=True)
+        stamp.write_text(str(PACKAGES))
     return python
-
-
-def version_of(package: str) -> str:
-    code = f"from importlib.metadata import version; print(version('{package}'))"
-    return subprocess.run([python_with(package), "-c", code], check=True, capture_output=True, text=True).stdout.strip()

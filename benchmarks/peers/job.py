@@ -3,15 +3,14 @@
 It writes the same events as Orderwright to a similar table. Each step is one statement and one commit, and a repeated
 step writes nothing. It does less than Orderwright, always to the peers' advantage: it stores an intent with its
 response instead of before the call, knows versions and order contents without reading them, and does no event replay,
-fencing or state-based decisions.
+fencing, validation, encryption or projection. A service call is a sleep, so it costs no CPU time for HTTP.
 """
 
 import json
-from collections.abc import Callable, Iterable
+import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
-
-import psycopg
 
 from orderwright.domain.outside import (
     AssessRisk,
@@ -52,6 +51,7 @@ APPEND_WITH_STOCK = f"""
     FROM changed"""  # noqa: S608 - built from constants
 Order = dict[str, Any]
 Event = tuple[str, int, str, dict[str, Any]]
+Statement = tuple[str, dict[str, Any]]
 ADDRESS = {"name": "Ada Example", "street": "Main Street 1", "city": "Berlin", "country": "DE", "postal_code": "10115"}
 PRICE = {"amount": 5480, "currency": "EUR"}
 
@@ -65,43 +65,39 @@ def make_order(number: int) -> Order:
 
 
 class Job:
-    """The workflow steps. Each thread needs its own instance, which owns a database connection."""
+    """The workflow steps. Each step returns the SQL statement that stores its events."""
 
-    def __init__(self, dsn: str) -> None:
-        self._connection = psycopg.connect(dsn, autocommit=True)
+    def __init__(self, latency_ms: int) -> None:
+        self._latency_s = latency_ms / 1000
         self._services = StatelessServices()
 
-    def close_connection(self) -> None:
-        self._connection.close()
+    def place(self, order: Order) -> Statement:
+        order_id = order["order_id"]
+        return self._append(
+            order_id, "place", [(f"order-{order_id}", 1, "OrderPlaced", {**order, "placed_at": _now()})]
+        )
 
-    def place(self, orders: Iterable[Order]) -> None:
-        """Accept orders in bulk. As for Orderwright, this first step runs before timing starts."""
-        events = [
-            (f"order-{payload['order_id']}", 1, "OrderPlaced", {**payload, "placed_at": _now()}) for payload in orders
-        ]
-        self._append("", "place", events)
-
-    def risk(self, order: Order) -> None:
+    def risk(self, order: Order) -> Statement:
         order_id, total = order["order_id"], Money(**order["total"])
         request = AssessRisk(
             key=f"{order_id}:risk", order_id=order_id, person=_person(order), total=total, country="DE"
         )
-        assessment = self._services.assess(request)
+        assessment = self._call().assess(request)
         data = {"at": _now(), "decision": assessment.decision, "score": assessment.score, "reasons": []}
-        self._append(order_id, "risk", [(f"order-{order_id}", 2, "RiskAssessed", data)])
+        return self._append(order_id, "risk", [(f"order-{order_id}", 2, "RiskAssessed", data)])
 
-    def authorize(self, order: Order) -> None:
+    def authorize(self, order: Order) -> Statement:
         order_id, key = order["order_id"], f"{order['order_id']}:auth:1"
         request = AuthorizePayment(key=key, order_id=order_id, amount=Money(**PRICE), token=order["payment_token"])
-        response, stream = self._services.authorize(request), f"payment-{order_id}"
+        response, stream = self._call().authorize(request), f"payment-{order_id}"
         started = {"at": _now(), "key": key, "amount": PRICE, "ordinal": 1}
         authorized = {"at": _now(), "key": key, "amount": PRICE, "reference": response.reference}
         authorized["expires_at"] = response.expires_at.isoformat()
-        self._append(
+        return self._append(
             order_id, "authorize", [(stream, 1, "AuthorizationStarted", started), (stream, 2, "Authorized", authorized)]
         )
 
-    def allocate(self, order: Order) -> None:
+    def allocate(self, order: Order) -> Statement:
         order_id, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
         units = [{"sku": line["sku"], "line": 1, "quantity": line["quantity"]}]
         assignment = {"units": units, "warehouse": "MAIN", "fulfillment_id": parcel}
@@ -111,35 +107,37 @@ class Job:
             (f"fulfillment-{parcel}", 1, "FulfillmentCreated", {"at": _now(), "order_id": order_id, **assignment}),
         ]
         allocated = {"order_id": order_id, "quantity": line["quantity"], "fulfillment_id": parcel}
-        self._append_with_stock(
+        return self._append_with_stock(
             order_id, "allocate", events, line["sku"], ("StockAllocated", allocated, line["quantity"])
         )
 
-    def label(self, order: Order) -> None:
+    def label(self, order: Order) -> Statement:
         order_id, parcel = order["order_id"], f"{order['order_id']}+1"
         key = f"{parcel}:label:1"
         request = BuyLabel(key=key, fulfillment_id=parcel, warehouse="MAIN", person=_person(order), units=2)
-        response, stream = self._services.buy_label(request), f"fulfillment-{parcel}"
+        response, stream = self._call().buy_label(request), f"fulfillment-{parcel}"
         cost = {"amount": response.cost.amount, "currency": response.cost.currency}
         bought = {"at": _now(), "key": key, "cost": cost, "carrier": response.carrier, "tracking": response.tracking}
         started = {"at": _now(), "key": key, "ordinal": 1}
-        self._append(order_id, "label", [(stream, 2, "LabelStarted", started), (stream, 3, "LabelPurchased", bought)])
+        return self._append(
+            order_id, "label", [(stream, 2, "LabelStarted", started), (stream, 3, "LabelPurchased", bought)]
+        )
 
-    def hand_over(self, order: Order) -> None:
+    def hand_over(self, order: Order) -> Statement:
         order_id, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
         key, stream = f"{parcel}:scan:1", f"fulfillment-{parcel}"
-        response = self._services.hand_over(HandOverParcel(key=key, tracking=f"trk_{parcel}:label:1"))
+        response = self._call().hand_over(HandOverParcel(key=key, tracking=f"trk_{parcel}:label:1"))
         events: list[Event] = [
             (stream, 4, "HandOverStarted", {"at": _now(), "key": key, "ordinal": 1}),
             (stream, 5, "HandedOver", {"at": _now(), "key": key, "scan_id": response.scan_id}),
         ]
         shipped = {"quantity": line["quantity"], "fulfillment_id": parcel}
-        self._append_with_stock(order_id, "hand_over", events, line["sku"], ("StockShipped", shipped, 0))
+        return self._append_with_stock(order_id, "hand_over", events, line["sku"], ("StockShipped", shipped, 0))
 
-    def capture(self, order: Order) -> None:
+    def capture(self, order: Order) -> Statement:
         order_id, parcel = order["order_id"], f"{order['order_id']}+1"
         key, stream = f"{parcel}:capture:1", f"payment-{order_id}"
-        response = self._services.capture(
+        response = self._call().capture(
             CapturePayment(key=key, authorization=f"auth_{order_id}:auth:1", amount=Money(**PRICE))
         )
         fields = {"at": _now(), "key": key, "amount": PRICE, "fulfillment_id": parcel}
@@ -147,40 +145,48 @@ class Job:
             (stream, 3, "CaptureStarted", {**fields, "ordinal": 1}),
             (stream, 4, "Captured", {**fields, "reference": response.reference}),
         ]
-        self._append(order_id, "capture", events)
+        return self._append(order_id, "capture", events)
 
-    def deliver(self, order: Order) -> None:
+    def deliver(self, order: Order) -> Statement:
         order_id, parcel = order["order_id"], f"{order['order_id']}+1"
-        response = self._services.track(TrackParcel(tracking=f"trk_{parcel}:label:1"))
-        self._append(order_id, "deliver", [(f"fulfillment-{parcel}", 6, "Delivered", {"at": response.at.isoformat()})])
+        response = self._call().track(TrackParcel(tracking=f"trk_{parcel}:label:1"))
+        return self._append(
+            order_id, "deliver", [(f"fulfillment-{parcel}", 6, "Delivered", {"at": response.at.isoformat()})]
+        )
 
-    def notify(self, order: Order) -> None:
+    def notify(self, order: Order) -> Statement:
         order_id = order["order_id"]
         request = NotifyCustomer(
             key=f"{order_id}:notify:1:1", order_id=order_id, person=_person(order), template="parcel_shipped"
         )
-        detail = self._services.notify(request).message_id
+        detail = self._call().notify(request).message_id
         data = {"at": _now(), "part": 1, "step": "notify", "detail": detail, "ordinal": 1}
-        self._append(order_id, "notify", [(f"process-{order_id}", 1, "StepSucceeded", data)])
+        return self._append(order_id, "notify", [(f"process-{order_id}", 1, "StepSucceeded", data)])
 
-    def close(self, order: Order) -> None:
+    def close(self, order: Order) -> Statement:
         order_id = order["order_id"]
-        self._append(
+        return self._append(
             order_id, "close", [(f"order-{order_id}", 4, "OrderClosed", {"at": _now(), "outcome": "delivered"})]
         )
 
-    def _append(self, order_id: str, step: str, events: list[Event]) -> None:
-        self._connection.execute(APPEND, _columns(order_id, step, events), prepare=True)
+    def _call(self) -> StatelessServices:
+        """Wait for the service's latency, then return the fake that responds."""
+        if self._latency_s:
+            time.sleep(self._latency_s)
+        return self._services
+
+    def _append(self, order_id: str, step: str, events: list[Event]) -> Statement:
+        return APPEND, _columns(order_id, step, events)
 
     def _append_with_stock(
         self, order_id: str, step: str, events: list[Event], sku: str, stock: tuple[str, dict[str, Any], int]
-    ) -> None:
+    ) -> Statement:
         kind, data, taken = stock
         fields = {"sku": sku, "taken": taken, "stock_type": kind, "stock_data": json.dumps(data)}
-        self._connection.execute(APPEND_WITH_STOCK, _columns(order_id, step, events) | fields, prepare=True)
+        return APPEND_WITH_STOCK, _columns(order_id, step, events) | fields
 
 
-STEPS: tuple[Callable[[Job, Order], None], ...] = (
+STEPS: tuple[Callable[[Job, Order], Statement], ...] = (
     Job.risk,
     Job.authorize,
     Job.allocate,
@@ -192,6 +198,7 @@ STEPS: tuple[Callable[[Job, Order], None], ...] = (
     Job.close,
 )
 """The steps that follow `Job.place`."""
+DATABASE_ONLY_STEPS = (Job.allocate, Job.close)
 
 
 def _person(order: Order) -> Person:

@@ -1,6 +1,7 @@
 """The benchmark workflow as a chain of Celery tasks on RabbitMQ.
 
-Settings follow Celery's optimization guide for many short tasks: a prefetch of 64 per child, no results, no gossip.
+Celery's manual recommends the gevent pool for I/O-bound tasks, and a large prefetch count for many short tasks. The
+benchmark measures both, without results or gossip.
 Durability matches Orderwright: durable queues and messages, publisher confirms, and acknowledgment after completion.
 """
 
@@ -9,32 +10,39 @@ import sys
 from functools import cache
 
 from celery import Celery, Task, chain, signals
+from psycopg_pool import ConnectionPool
 
-from benchmarks.peers.job import STEPS, Job, make_order
+from benchmarks.peers.job import STEPS, Job, Statement, make_order
 
+job = Job(int(os.environ["LATENCY_MS"]))
 app = Celery("peers", broker=os.environ["BROKER_URL"])
 app.conf.update(
     broker_transport_options={"confirm_publish": True},
     task_acks_late=True,
     task_ignore_result=True,
     task_reject_on_worker_lost=True,
-    worker_prefetch_multiplier=64,
+    worker_enable_remote_control=False,
     worker_redirect_stdouts=False,
     worker_send_task_events=False,
 )
 
 
 @cache
-def job() -> Job:
-    """Create the job on first use, so that each child process has its own connection."""
-    return Job(os.environ["DATABASE_URL"])
+def pool() -> ConnectionPool:
+    """Create the pool on first use, so that each forked process has its own."""
+    return ConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=16, kwargs={"autocommit": True}, open=True)
+
+
+def store(statement: Statement) -> None:
+    with pool().connection() as connection:
+        connection.execute(*statement, prepare=True)
 
 
 def _task(number: int) -> Task:
     """Register the task for a step. As Celery recommends, it receives the order's number, not its contents."""
 
     def run(order: int) -> None:
-        STEPS[number](job(), make_order(order))
+        store(STEPS[number](job, make_order(order)))
 
     return app.task(run, name=STEPS[number].__name__)
 
@@ -53,7 +61,9 @@ def main() -> None:
     with app.producer_pool.acquire(block=True) as producer:
         print_ready()
         for order in range(int(sys.argv[1])):
+            store(job.place(make_order(order)))
             chain(*(task.si(order) for task in TASKS)).apply_async(producer=producer)
+    pool().close()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
-"""The benchmark workflow as a DBOS workflow, with one DBOS step per step and no broker.
+"""The benchmark workflow as a DBOS workflow, in two variants.
 
-Settings follow the DBOS reference: a queue with a per-process concurrency limit, and an executor ID per process. The
-queue is polled 20 times per second. Each concurrent workflow has one thread and one connection.
+`with_transactions` follows the DBOS manual: service calls are steps, and database writes are datasource transactions.
+`with_steps` makes the idempotent write inside each step, which needs fewer commits. Both use a queue with a
+per-process concurrency limit that is polled 20 times per second.
 """
 
 import os
@@ -10,37 +11,55 @@ import sys
 import threading
 from collections.abc import Callable
 
-from dbos import DBOS, DBOSClient
+from dbos import DBOS, DBOSClient, SQLAlchemyDatasource
+from psycopg_pool import ConnectionPool
 
-from benchmarks.peers.job import STEPS, Job, make_order
+from benchmarks.peers.job import DATABASE_ONLY_STEPS, STEPS, Job, Order, Statement, make_order
 
-CONCURRENCY = 16
+CONCURRENCY = int(os.environ["CONCURRENCY"])
+CONNECTIONS = 16
 QUEUE = "orders"
-thread_state = threading.local()
+job = Job(int(os.environ["LATENCY_MS"]))
+pool = ConnectionPool(
+    os.environ["DATABASE_URL"], min_size=1, max_size=CONNECTIONS, kwargs={"autocommit": True}, open=True
+)
+datasource = SQLAlchemyDatasource.create(
+    os.environ["DATABASE_URL"], engine_kwargs={"pool_size": CONNECTIONS, "max_overflow": 0}
+)
 
 
-def job() -> Job:
-    """Return the current thread's job."""
-    if not hasattr(thread_state, "job"):
-        thread_state.job = Job(os.environ["DATABASE_URL"])
-    current: Job = thread_state.job
-    return current
+def store(statement: Statement) -> None:
+    with pool.connection() as connection:
+        connection.execute(*statement, prepare=True)
 
 
-def _step(number: int) -> Callable[[int], None]:
-    def run(order: int) -> None:
-        STEPS[number](job(), make_order(order))
-
-    return DBOS.step(name=STEPS[number].__name__)(run)
+@datasource.transaction(isolation_level="READ COMMITTED")
+def store_in_transaction(statement: Statement) -> None:
+    datasource.sql_session().connection().exec_driver_sql(*statement)
 
 
-DBOS_STEPS = [_step(number) for number in range(len(STEPS))]
+@DBOS.step()
+def call(step: Callable[[Job, Order], Statement], order: Order) -> Statement:
+    return step(job, order)
 
 
-@DBOS.workflow(name="process_order")
-def process_order(order: int) -> None:
-    for step in DBOS_STEPS:
-        step(order)
+@DBOS.step()
+def call_and_store(step: Callable[[Job, Order], Statement], order: Order) -> None:
+    store(step(job, order))
+
+
+@DBOS.workflow(name="with_transactions")
+def with_transactions(number: int) -> None:
+    order = make_order(number)
+    for step in STEPS:
+        store_in_transaction(step(job, order) if step in DATABASE_ONLY_STEPS else call(step, order))
+
+
+@DBOS.workflow(name="with_steps")
+def with_steps(number: int) -> None:
+    order = make_order(number)
+    for step in STEPS:
+        call_and_store(step, order)
 
 
 def print_ready() -> None:
@@ -60,7 +79,7 @@ def work() -> None:
             "executor_id": f"worker-{os.getpid()}",
             "log_level": "ERROR",
             "max_executor_threads": CONCURRENCY,
-            "sys_db_pool_size": CONCURRENCY,
+            "sys_db_pool_size": CONNECTIONS,
         }
     )
     DBOS.launch()
@@ -70,11 +89,12 @@ def work() -> None:
     DBOS.destroy()
 
 
-def send(count: int) -> None:
+def send(workflow: str, count: int) -> None:
     client = DBOSClient(system_database_url=os.environ["SYSTEM_URL"])
     print_ready()
     for number in range(count):
-        client.enqueue({"queue_name": QUEUE, "workflow_name": "process_order", "app_version": "1"}, number)
+        store(job.place(make_order(number)))
+        client.enqueue({"queue_name": QUEUE, "workflow_name": workflow, "app_version": "1"}, number)
     client.destroy()
 
 
@@ -82,4 +102,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "work":
         work()
     else:
-        send(int(sys.argv[1]))
+        send(sys.argv[1], int(sys.argv[2]))
+    pool.close()

@@ -104,6 +104,7 @@ def _print_summary(summary: "Summary") -> None:
     print(f"events    {summary.events:,}")
     print(
         f"speed     {summary.ended} orders in {summary.seconds:.1f} s, {summary.ended / summary.seconds:.0f} per second"
+        " (includes injected faults and waits; not a benchmark)"
     )
 
 

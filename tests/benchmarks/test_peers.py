@@ -21,10 +21,8 @@ def test_the_peer_job_writes_the_same_event_types_as_orderwright_even_if_repeate
 
     with psycopg.connect(empty_database, autocommit=True) as connection:
         connection.execute(SCHEMA)
-        job, order = Job(empty_database), make_order(0)
-        job.place([order])
-        for step in (*STEPS, *STEPS):
-            step(job, order)
-        job.close_connection()
+        job, order = Job(latency_ms=0), make_order(0)
+        for step in (Job.place, *STEPS, *STEPS):
+            connection.execute(*step(job, order))
         assert dict(connection.execute(EVENT_TYPES_BY_STREAM).fetchall()) == expected
     assert sum(map(len, expected.values())) == 17
