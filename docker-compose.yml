@@ -19,6 +19,7 @@ x-orderwright: &orderwright
     <<: *settings
     ORDERWRIGHT_BROKER_URL_FILE: /run/secrets/broker_url
     ORDERWRIGHT_MASTER_KEY_FILE: /run/secrets/master_key
+    ORDERWRIGHT_OUTBOX_URL: ${OUTBOX_URL:-} # your application's database, for transactional submit
   volumes:
     - writer-secrets:/run/secrets:ro
     - state:/var/lib/orderwright

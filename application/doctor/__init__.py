@@ -33,6 +33,7 @@ class Checks:
     order_rows: Check
     job_queue: Check
     planning: Check
+    outbox: Check
     encryption: Check
     guarantees: Check
     webhooks: Check
@@ -70,6 +71,7 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
     yield from _run_check(read_models.CHECK, checks.order_rows)
     yield from _run_check("work", checks.job_queue)
     yield from _run_check("planning", checks.planning)
+    yield from _run_check("outbox", checks.outbox, "check outbox_url and your application's database")
     yield from _run_check("master key", checks.encryption)
     yield from _run_check("promises", checks.guarantees)
     yield from _run_check("hints", checks.webhooks)

@@ -67,6 +67,8 @@ _EXPECTED_FORMATS = {
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
     "projections": "module:Class, such as shop.reports:DailyRevenue",
     "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
+    "hold_rule": "module:function, such as shop.rules:hold_reason",
+    "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
     "mail_language": "a language tag, such as en or pt-BR",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
     "web_proxy": "an IP address or network, such as 10.0.0.0/8",
@@ -151,6 +153,9 @@ class Settings(BaseModel):
         None,
         description="database URL that bypasses the connection pooler; used for migrations, liveness locks, "
         "rebuilds and queues",
+    )
+    outbox_url: SecretStr | None = Field(
+        None, description="URL of your application's PostgreSQL database, whose outbox table the intake forwards"
     )
     replica_url: SecretStr | None = Field(
         None, description="one or more streaming replicas, used for lists and read model queries"
@@ -384,6 +389,12 @@ class Settings(BaseModel):
     )
     warehouses: tuple[WarehouseSettings, ...] = Field(
         (WarehouseSettings(id="MAIN"),), min_length=1, description="warehouses to ship from, in order of preference"
+    )
+    hold_rule: Annotated[str, Field(pattern=f"^({_FACTORY})?$")] = Field(
+        "", description="function that can put an order on hold, as module:function"
+    )
+    warehouse_rule: Annotated[str, Field(pattern=f"^({_FACTORY})?$")] = Field(
+        "", description="function that ranks the warehouses for an order, as module:function"
     )
     time_zone: Annotated[str, AfterValidator(_validate_time_zone)] = Field(
         "UTC", description="the shop's time zone, e.g. Europe/Berlin; applies to dates and times without a UTC offset"

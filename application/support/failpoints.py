@@ -80,6 +80,8 @@ POINTS: Mapping[str, str] = {
     "after_accept_before_reply": "orders from the broker stored, reply not sent",
     "before_reply": "replies encoded, not sent",
     "after_reply_before_ack": "reply sent, message not acknowledged",
+    "after_outbox_lock": "outbox rows locked, orders not stored",
+    "before_outbox_commit": "orders and dead letters stored, outbox rows not committed",
     "before_command": "operator command decided, nothing written",
     # Broker
     "before_publish": "about to publish messages (supports dup, reorder and lose)",

@@ -14,10 +14,11 @@ from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 
 OptionalEmail = Literal["placed", "delayed"]
+HOLD_RULE_ACTOR = "hold_rule"
 
 
 class HoldReason(StrEnum):
-    """Why an order is on hold. Except for `PAYMENT_REVIEW`, the values match Shopify's fulfillment hold reasons."""
+    """Why an order is on hold. Except for `PAYMENT_REVIEW` and `BUSINESS_RULE`, the values match Shopify's."""
 
     AWAITING_PAYMENT = "AWAITING_PAYMENT"
     HIGH_RISK_OF_FRAUD = "HIGH_RISK_OF_FRAUD"
@@ -25,6 +26,7 @@ class HoldReason(StrEnum):
     INVENTORY_OUT_OF_STOCK = "INVENTORY_OUT_OF_STOCK"
     UNKNOWN_DELIVERY_DATE = "UNKNOWN_DELIVERY_DATE"
     PAYMENT_REVIEW = "PAYMENT_REVIEW"
+    BUSINESS_RULE = "BUSINESS_RULE"
     OTHER = "OTHER"
 
 

@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.order.events import (
+    HOLD_RULE_ACTOR,
     Assignment,
     AssignmentReduced,
     Backorder,
@@ -49,6 +50,7 @@ class Order(Struct, frozen=True, kw_only=True):
     - `placed`: the order as placed, but with its current address.
     - `address`: the number of address changes. `former_people` holds the personal data before each change.
     - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
+    - `rule_holds`: the ordinal and reason of each hold that the shop's hold rule placed, including released holds.
     - `planned_at`: None if planning is due immediately, as for a new order or after a hold is released.
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
@@ -63,6 +65,7 @@ class Order(Struct, frozen=True, kw_only=True):
     risk: Literal["approve", "review", "reject"] | None = None
     holds: Mapping[HoldReason, Hold] = field(default_factory=dict)
     holds_placed: int = 0
+    rule_holds: tuple[tuple[int, str], ...] = ()
     plans: int = 0
     planned_at: datetime | None = None
     short_since: datetime | None = None
@@ -148,6 +151,8 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return replace(order, risk=event.decision)
         case HoldPlaced():
             hold = Hold(ordinal=order.holds_placed + 1, until=event.until)
+            if event.by == HOLD_RULE_ACTOR and isinstance(event.note, str):
+                order = replace(order, rule_holds=(*order.rule_holds, (hold.ordinal, event.note)))
             return replace(order, holds={**order.holds, event.reason: hold}, holds_placed=hold.ordinal)
         case HoldReleased():
             holds = {reason: hold for reason, hold in order.holds.items() if reason != event.reason}

@@ -10,7 +10,7 @@ from orderwright.domain.values import Money
 
 
 def hold_cause(view: OrderView, reason: HoldReason) -> str:
-    """Return what the payment's state shows about the cause of a hold, or an empty string."""
+    """Return what the order's state shows about the cause of a hold, or an empty string."""
     payment, total = view.payment, value_ordered(view)
     if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
         code = payment.decline_codes[payment.authorizations]
@@ -21,6 +21,8 @@ def hold_cause(view: OrderView, reason: HoldReason) -> str:
         refunded = payment.refunded_externally(total.currency)
         cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
         return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
+    if reason is HoldReason.BUSINESS_RULE and reason in view.order.holds:  # rules receive no personal data
+        return dict(view.order.rule_holds).get(view.order.holds[reason].ordinal, "")
     return ""
 
 

@@ -1,11 +1,14 @@
 """Timeouts and business settings for order processing."""
 
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 
 from msgspec import Struct
 
 from orderwright.domain.fulfillment import Sender
 from orderwright.domain.order.events import OptionalEmail
+from orderwright.domain.order.state import Order
+from orderwright.domain.process.warehouse_selection import Warehouse
 
 
 class Policy(Struct, frozen=True, kw_only=True):
@@ -16,6 +19,7 @@ class Policy(Struct, frozen=True, kw_only=True):
       is a margin for latency and clock skew.
     - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
     - `authorization_margin`: how long an authorization must remain valid at a handover.
+    - `hold_rule`, `warehouse_rule`: the shop's business rules. Only steps call them, so a replay never does.
     - `one_capture`: the gateway releases the remainder of an authorization on the first capture.
     - `amount_steps`: the smallest amount increment that the gateway accepts, by currency, where it is not 1.
     - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
@@ -35,6 +39,8 @@ class Policy(Struct, frozen=True, kw_only=True):
     key_window: timedelta = timedelta(hours=24)
     authorization_life: timedelta = timedelta(days=7)
     authorization_margin: timedelta = timedelta(hours=1)
+    hold_rule: Callable[[Order], str | None] | None = None
+    warehouse_rule: Callable[[Order, Sequence[Warehouse]], list[Warehouse]] | None = None
     one_capture: bool = False
     amount_steps: tuple[tuple[str, int], ...] = ()
     cancel_unpaid: bool = False

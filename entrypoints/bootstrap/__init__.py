@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.schema import Migrations, migration_sql
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
+    from orderwright.infrastructure.outbox import writer as outbox_writer
     from orderwright.infrastructure.serialization.json_schemas import export_schemas
     from orderwright.infrastructure.tls_warning import is_local_host
 
@@ -33,6 +34,7 @@ __all__ = [
     "export_schemas",
     "is_local_host",
     "migration_sql",
+    "outbox_writer",
     "processes",
     "service_protocol",
     "settings_of",
@@ -52,6 +54,7 @@ __getattr__ = loader(
         "entrypoints.bootstrap.projections": ("Projections",),
         "entrypoints.bootstrap.process_config": ("settings_of",),
     },
+    outbox_writer="infrastructure.outbox.writer",
     processes="entrypoints.bootstrap.processes",
     service_protocol="infrastructure.gateways.openapi:document",
 )

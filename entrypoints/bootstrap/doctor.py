@@ -10,6 +10,7 @@ from orderwright.application.doctor import (
     installation,
     job_queue,
     orders,
+    outbox,
     postgres_safety,
     read_models,
     runtime_settings,
@@ -55,6 +56,7 @@ def health_checks(
             storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
         ),
         planning=lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
+        outbox=lambda: outbox.examine(storage.outbox()),
         encryption=lambda: _encryption(storage, embedded=embedded),
         guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
         webhooks=lambda: webhooks.examine(runtime.webhooks.inbox()),

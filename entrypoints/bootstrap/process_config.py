@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Literal
 
 from orderwright.application.breakers.model import Limits
+from orderwright.application.business_rules import HoldRule, WarehouseRule, check_rule
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings, load
@@ -113,6 +114,8 @@ def policy(settings: Settings) -> Policy:
         consolidation_window=timedelta(seconds=settings.consolidation_window_s),
         backorder_wait=timedelta(seconds=settings.backorder_wait_s),
         payment_answer=timedelta(seconds=settings.payment_update_timeout_s),
+        hold_rule=HoldRule(settings.hold_rule) if settings.hold_rule else None,
+        warehouse_rule=WarehouseRule(settings.warehouse_rule) if settings.warehouse_rule else None,
         one_capture=settings.one_capture,
         amount_steps=_amount_steps(settings),
         cancel_unpaid=settings.unpaid_remainder == "cancel",
@@ -123,6 +126,13 @@ def policy(settings: Settings) -> Policy:
         sync_payments=settings.sync_payments or settings.payment_service == "stripe",
         paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),
     )
+
+
+def check_business_rules(settings: Settings) -> None:
+    """Raise `Misconfigured` if a business rule cannot be loaded, so that a worker fails at startup."""
+    for setting, path in (("hold_rule", settings.hold_rule), ("warehouse_rule", settings.warehouse_rule)):
+        if path:
+            check_rule(setting, path)
 
 
 def _amount_steps(settings: Settings) -> tuple[tuple[str, int], ...]:

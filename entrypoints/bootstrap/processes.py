@@ -13,7 +13,7 @@ from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.adapter_selection import payment_validator
 from orderwright.entrypoints.bootstrap.durability import log_durability
-from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
+from orderwright.entrypoints.bootstrap.process_config import breaker_limits, check_business_rules, default_name
 from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.entrypoints.bootstrap.worker_process import WorkerRole, worker_role
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.runtime import Runtime
     from orderwright.infrastructure.gateways.router import GatewayRouter
     from orderwright.workers.intake.consumer import IntakeConsumer
+    from orderwright.workers.intake.outbox_forwarder import IntakeWithOutbox, OutboxForwarder
 
 
 def step_worker(
@@ -41,6 +42,7 @@ def step_worker(
 ) -> WorkerRole:
     """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
     log_durability(runtime.storage.durability())
+    check_business_rules(runtime.settings)
     steps, inbox = set(steps), None
     if Step.AUTHORIZE in steps:  # step lists written for earlier releases do not name `sync`
         steps.add(Step.SYNC)
@@ -83,6 +85,28 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
         before_storing=before_storing,
         zone=runtime.settings.zone,
         trace=runtime.monitoring.submission_tracer(),
+    )
+
+
+def intake_process(
+    runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None
+) -> "IntakeConsumer | IntakeWithOutbox":
+    """Build the process that accepts orders from the broker and, if one is configured, from the outbox."""
+    from orderwright.workers.intake.outbox_forwarder import IntakeWithOutbox
+
+    consumer, forwarder = intake_consumer(runtime, heartbeat=heartbeat), outbox_forwarder(runtime)
+    return IntakeWithOutbox(consumer, forwarder) if forwarder else consumer
+
+
+def outbox_forwarder(runtime: "Runtime") -> "OutboxForwarder | None":
+    """Build the outbox forwarder, or return None if `outbox_url` is not set."""
+    from orderwright.workers.intake.outbox_forwarder import OutboxForwarder
+
+    if (outbox := runtime.storage.outbox()) is None:
+        return None
+    live, dead_letters = runtime.live_settings.watcher(), runtime.storage.dead_letters()
+    return OutboxForwarder(
+        outbox, intake(runtime, "outbox"), dead_letters.add, is_open=lambda: live.current().intake_open
     )
 
 

@@ -1,12 +1,9 @@
 """Load the custom projections named in the settings, and build the objects that update and rebuild projections."""
 
-import sys
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
-from pathlib import Path
-from pkgutil import resolve_name
 
 import structlog
 
@@ -15,6 +12,7 @@ from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import AppendListener
 from orderwright.application.projections.projection import Projection, instantiate
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.user_code import import_object
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres import projections
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models
@@ -121,9 +119,7 @@ class Projections:
 
 
 def _load(path: str) -> Projection:
-    if (directory := str(Path.cwd())) not in sys.path:
-        sys.path.append(directory)  # last, so that it cannot shadow an installed package
     try:
-        return instantiate(resolve_name(path))
+        return instantiate(import_object(path))
     except Exception as error:  # third-party code can raise anything
         raise Misconfigured(f"projections: {path} cannot be loaded: {type(error).__name__}: {error}") from error

@@ -28,6 +28,7 @@ from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, Pos
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
+    from orderwright.application.ports.outbox import Outbox
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
     from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -44,6 +45,7 @@ class Storage:
         self._server: EmbeddedPostgres | None = None
         self._store: PostgresStore | None = None
         self._read_models: ReplicaRouter | None = None
+        self._outbox: Outbox | None = None
         self._keys: PostgresPersonKeys | None = None
         self._key_store: EnvelopeKeyStore | None = None
 
@@ -136,6 +138,17 @@ class Storage:
     def dead_letters(self) -> PostgresDeadLetters:
         """Return the dead-letter store."""
         return PostgresDeadLetters(self.store(), self.unchecked_key_store())
+
+    def outbox(self) -> "Outbox | None":
+        """Return the outbox in the application's database, or None if `outbox_url` is not set."""
+        if self._outbox is None and (url := self._settings.outbox_url):
+            from orderwright.infrastructure.outbox.reader import PostgresOutbox
+
+            dsn = validate_dsn(url.get_secret_value(), "outbox_url")
+            database = Database(dsn, application="orderwright outbox", size=1)
+            self._exit_stack.callback(database.close)
+            self._outbox = PostgresOutbox(database)
+        return self._outbox
 
     def durability(self) -> Mapping[str, str]:
         """Verify durability before writing orders. Raises `Misconfigured` if it is off without `accept_data_loss`."""

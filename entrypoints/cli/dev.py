@@ -41,9 +41,11 @@ def dev(
     skipped if gateway_url is set. `orderwright alerts` also runs if alert_mail is set. With the `web` extra installed,
     the dashboard is served at the printed URL.
     """
+    from orderwright.entrypoints.bootstrap.process_config import check_business_rules
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory
     from orderwright.entrypoints.supervisor import Supervisor, children, free_port
 
+    check_business_rules(cli.settings)
     if port is not None:
         require_web_extra()
     if port and free_port(port) != port:
@@ -122,8 +124,9 @@ def _environment(cli: Cli) -> dict[str, str]:
 
 def _welcome_message(cli: Cli, url: str, processes: int) -> str:
     where = f" --data-dir {cli.flags['data_dir']}" if "data_dir" in cli.flags else ""
+    outbox = "The intake forwards orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
     return (
-        f"{processes} processes running; external services are at {url}. In another terminal:\n"
+        f"{outbox}{processes} processes running; external services are at {url}. In another terminal:\n"
         f"  {program()} stock receive MAIN CUP-BLUE 100 --delivery truck-1{where}\n"
         f"  {program()} submit orders.jsonl{where}\n"
         f"  {program()} orders list{where}\n"

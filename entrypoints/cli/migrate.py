@@ -52,10 +52,19 @@ def wait(
 
 
 @command(app, "sql")
-def sql(_cli: Cli) -> None:
+def sql(
+    _cli: Cli,
+    *,
+    outbox: Annotated[
+        bool, typer.Option("--outbox", help="print the outbox table for your application's database instead")
+    ] = False,
+) -> None:
     """Print the SQL of all migrations, without connecting to anything."""
-    from orderwright.entrypoints.bootstrap import migration_sql
+    from orderwright.entrypoints.bootstrap import migration_sql, outbox_writer
 
+    if outbox:
+        print(*outbox_writer.SCHEMA, sep=";\n", end=";\n")
+        return
     for name, text in migration_sql():
         print(f"-- {name}\n{text}")
 

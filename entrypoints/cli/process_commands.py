@@ -109,13 +109,13 @@ def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParen
 
 @command(app, "intake")
 def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
-    """Accept orders from the broker queue `ow_orders`."""
+    """Accept orders from the broker queue `ow_orders` and, if outbox_url is set, from your application's outbox."""
     from orderwright.entrypoints.bootstrap import processes
 
     return serve(
         cli,
         "intake",
-        lambda runtime, heartbeat: processes.intake_consumer(runtime, heartbeat=heartbeat),
+        lambda runtime, heartbeat: processes.intake_process(runtime, heartbeat=heartbeat),
         with_parent=with_parent,
     )
 

@@ -12,6 +12,7 @@ Exports are loaded on first use, so importing this package is fast.
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from orderwright.application.business_rules import RuleOrder
     from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
     from orderwright.application.projections.batch import Batch
     from orderwright.application.projections.projection import Projection, handles
@@ -48,6 +49,7 @@ __all__ = [
     "Projection",
     "Refusal",
     "Refused",
+    "RuleOrder",
     "StoreUnavailable",
     "Subscription",
     "Table",
@@ -60,6 +62,7 @@ _EXPORTS_BY_MODULE = {
         *("BrokerUnavailable", "CommandRefused", "IntakeClosed", "Misconfigured", "OrderwrightError", "OutcomeUnknown"),
         *("StoreUnavailable", "Transient"),
     ),
+    "application.business_rules": ("RuleOrder",),
     "application.projections.batch": ("Batch",),
     "application.projections.projection": ("Projection", "handles"),
     "application.projections.table": ("Table",),

@@ -40,6 +40,7 @@ HOLDS = {
     "INVENTORY_OUT_OF_STOCK",
     "UNKNOWN_DELIVERY_DATE",
     "PAYMENT_REVIEW",
+    "BUSINESS_RULE",
     "OTHER",
 }
 REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "other"}

@@ -8,7 +8,7 @@ from enum import Enum
 from msgspec import Struct
 
 import orderwright
-from orderwright import commands, testing
+from orderwright import commands, outbox, testing
 from orderwright.events import Envelope
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
@@ -17,7 +17,7 @@ LINE_LENGTH = 100
 
 def blocks() -> list[str]:
     result = []
-    for module in (orderwright, commands, testing):
+    for module in (orderwright, commands, outbox, testing):
         names = module.__all__
         result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
         for name in names:

@@ -221,7 +221,7 @@ class IntakeConsumer:
             reason = "; ".join(_reason(outcome) for _, outcome in refused)
             self._dead_letter(inbound, partial(self._dead_letters, inbound, reason))
         elif refused and not can_reply(inbound):
-            self._dead_letter(inbound, partial(self._dead_letters.refused, inbound, _redact_card_data(refused)))
+            self._dead_letter(inbound, partial(self._dead_letters.refused, inbound, redact_card_data(refused)))
         else:
             inbound.ack()
 
@@ -288,7 +288,7 @@ def _parse_documents(documents: Iterable[bytes]) -> Iterator[OrderSubmission | R
             yield refusal
 
 
-def _redact_card_data(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, str]:
+def redact_card_data(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, str]:
     """Map rejected documents to their reasons, masking the digits of those that contain card data.
 
     If one document contains card data, scan the others too, because an unparsable line may also contain some.

@@ -1,4 +1,4 @@
-# Intake: accepts orders from the broker.
+# Intake: accepts orders from the broker and, optionally, from the application's outbox.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,6 +17,8 @@ spec:
           args: [intake]
           env:
             - {name: ORDERWRIGHT_MASTER_KEY_FILE, value: /run/secrets/orderwright/master_key}
+            # For transactional submit, add outbox_url to the Secret and uncomment the next line.
+            # - {name: ORDERWRIGHT_OUTBOX_URL_FILE, value: /run/secrets/orderwright/outbox_url}
       volumes:
         - name: secrets
           secret: {secretName: orderwright-intake, defaultMode: 0440}

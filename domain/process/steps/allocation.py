@@ -53,6 +53,8 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
         store, sender = placed.pickup_at or context.warehouses[0].id, "customer"
         if not (warehouses := [warehouse for warehouse in context.warehouses if warehouse.id == store]):
             return _hold_for_unknown_store(view, store, context)
+    elif demand and context.policy.warehouse_rule:
+        warehouses = context.policy.warehouse_rule(order, warehouses)
     available = {
         (warehouse.id, sku): context.stock[stock_stream(warehouse.id, sku)].available_to(key.order_id)
         for warehouse in warehouses

@@ -13,6 +13,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
+from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.balance import refunds_due
@@ -56,7 +57,22 @@ def conclude_risk(view: OrderView, key: RunKey, response: outside.Answer, contex
     command = orders.RecordRisk(
         decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
     )
-    return StepResult(changes=on_order(view, command))
+    if response.decision == "reject" or (hold := _business_rule_hold(view, context)) is None:
+        return StepResult(changes=on_order(view, command))
+    if hold.reason in view.order.holds:
+        return StepResult()  # an operator has just placed such a hold; this step runs again after its release
+    return StepResult(changes=on_order(view, command, hold))
+
+
+def _business_rule_hold(view: OrderView, context: Context) -> PlaceHold | None:
+    """Return the hold that the shop's rule requests, unless the rule has held the order for that reason before."""
+    order, rule = view.order, context.policy.hold_rule
+    if rule is None or order.risk is not None or order.is_ending() or not view.has_unshipped_goods():
+        return None
+    reason = rule(order)
+    if reason is None or reason in dict(order.rule_holds).values():
+        return None
+    return PlaceHold(reason=HoldReason.BUSINESS_RULE, note=reason, by=HOLD_RULE_ACTOR, at=context.now)
 
 
 def _pending_since(view: OrderView) -> datetime | None:

@@ -3,6 +3,10 @@
 import json
 from collections.abc import Sequence
 
+import psycopg
+from psycopg.conninfo import make_conninfo
+
+from orderwright import outbox
 from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -71,6 +75,60 @@ def intake_dies(run: Run) -> None:
     while run.fired() < 4:
         publish(run, run.new_orders(4))
         await_that(lambda: run.count("OrderPlaced") == len(run.orders), within_s=60)
+    run.await_closed(1)
+
+
+def application_database(run: Run) -> str:
+    """Create a separate database with an outbox table and return its DSN."""
+    name = f"application_{run.row.number.lower()}"
+    with psycopg.connect(run.shop.dsn, autocommit=True) as connection:
+        connection.execute(f"CREATE DATABASE {name}")
+    dsn = make_conninfo(run.shop.dsn, dbname=name)
+    with psycopg.connect(dsn) as connection:
+        outbox.create_table(connection)
+    return dsn
+
+
+def submit_to_outbox(run: Run, dsn: str, count: int) -> None:
+    orders = run.new_orders(count)
+    with psycopg.connect(dsn) as connection:
+        for order in orders:
+            outbox.submit(connection, order)
+    run.shop.history.record(orders, "acknowledged")
+
+
+def await_outbox_accepted(run: Run, dsn: str) -> None:
+    accepted = "SELECT count(*) FROM orderwright_outbox WHERE state = 'accepted' AND document IS NULL"
+    with psycopg.connect(dsn, autocommit=True) as connection:
+        await_that(lambda: connection.execute(accepted).fetchone() == (len(run.orders),), within_s=60)
+    assert run.count("OrderPlaced") == len(run.orders)
+
+
+@row("F93c", "the outbox forwarder is killed at each step", group=GROUP)
+def outbox_forwarder_dies(run: Run) -> None:
+    dsn = application_database(run)
+    for point in ("after_outbox_lock", "before_accept", "after_accept_before_announce", "before_outbox_commit"):
+        submit_to_outbox(run, dsn, 3)
+        intake = run.shop.command_line.start("intake", ORDERWRIGHT_OUTBOX_URL=dsn, **run.fail_points(f"{point}:kill"))
+        assert intake.wait(60) == -9
+    run.arm("none", "intake", ORDERWRIGHT_OUTBOX_URL=dsn)
+    await_outbox_accepted(run, dsn)
+    run.await_closed(1)
+
+
+@row("F93d", "an outbox forwarder hangs with locked rows, and another takes over", group=GROUP, level="N")
+def outbox_forwarder_hangs(run: Run) -> None:
+    dsn = application_database(run)
+    submit_to_outbox(run, dsn, 10)
+    environment = {"ORDERWRIGHT_OUTBOX_URL": dsn, **run.fail_points("before_outbox_commit:hang")}
+    hung = run.shop.command_line.start("intake", **environment)
+    try:
+        run.await_fired(1)
+        run.arm("none", "intake", ORDERWRIGHT_OUTBOX_URL=dsn)
+        submit_to_outbox(run, dsn, 10)
+        await_outbox_accepted(run, dsn)
+    finally:
+        hung.kill()
     run.await_closed(1)
 
 

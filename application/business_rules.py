@@ -1,0 +1,124 @@
+"""Call the shop's own functions, named in the settings `hold_rule` and `warehouse_rule`, and validate their results.
+
+Any failure raises `Poison`, which makes the job a dead letter. The order then waits for an operator, because
+continuing without the rule could ship goods that the rule would have stopped.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from inspect import iscoroutinefunction, signature
+from pathlib import PurePath
+from reprlib import repr as short_repr
+from traceback import extract_tb
+
+from msgspec.structs import replace
+
+from orderwright.application.support.user_code import import_object
+from orderwright.domain.errors import Misconfigured, Poison
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import Order
+from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.values import OrderLine
+
+MAX_REASON_LENGTH = 200
+_PARAMETERS = {"hold_rule": ("order",), "warehouse_rule": ("order", "warehouses")}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RuleOrder:
+    """An order as a business rule receives it. It contains no personal data.
+
+    Attributes:
+        lines: The lines as ordered, except those that were cancelled completely.
+        total: The total as ordered, in minor units.
+        country: The current destination country.
+        service: The shipping method: `standard`, `express` or `pick-up`.
+        placed_at: When Orderwright accepted the order.
+    """
+
+    order_id: str
+    lines: tuple[OrderLine, ...]
+    total: int
+    currency: str
+    country: str
+    placed_at: datetime
+    service: str = "standard"
+    channel: str = ""
+    tags: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class HoldRule:
+    """Returns the reason to hold an order, or None. Only processes that call the rule import it."""
+
+    path: str
+
+    def __call__(self, order: Order) -> str | None:
+        reason = _call("hold_rule", self.path, order)
+        if reason is None:
+            return None
+        if isinstance(reason, str) and reason.strip() and reason.isprintable() and len(reason) <= MAX_REASON_LENGTH:
+            return reason.strip()
+        raise Poison(
+            f"hold_rule {self.path} returned {short_repr(reason)}; "
+            f"return None or one line of 1 to {MAX_REASON_LENGTH} characters"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class WarehouseRule:
+    """Returns the warehouses that may ship an order, most preferred first."""
+
+    path: str
+
+    def __call__(self, order: Order, warehouses: Sequence[Warehouse]) -> list[Warehouse]:
+        by_id = {warehouse.id: warehouse for warehouse in warehouses}
+        ids = _call("warehouse_rule", self.path, order, list(by_id))
+        if isinstance(ids, list | tuple) and ids and all(isinstance(item, str) and item in by_id for item in ids):
+            return [by_id[item] for item in dict.fromkeys(ids)]
+        raise Poison(
+            f"warehouse_rule {self.path} returned {short_repr(ids)}; return a list of one or more of {', '.join(by_id)}"
+        )
+
+
+def check_rule(setting: str, path: str) -> None:
+    """Raise `Misconfigured` unless the rule can be imported and has the right parameters."""
+    parameters = _PARAMETERS[setting]
+    try:
+        function = import_object(path)
+        signature(function).bind(*parameters)
+    except Exception as error:  # third-party code can raise anything
+        problem = f"{type(error).__name__}: {error}"
+        raise Misconfigured(f"{setting}: cannot call {path}({', '.join(parameters)}): {problem}") from error
+    if iscoroutinefunction(function):
+        raise Misconfigured(f"{setting}: {path} is an async function; use a regular function")
+
+
+def _call(setting: str, path: str, order: Order, *arguments: object) -> object:
+    rule_order = _rule_order(order)
+    try:
+        function: Callable[..., object] = import_object(path)
+        return function(rule_order, *arguments)
+    except (Exception, SystemExit) as error:
+        frame = extract_tb(error.__traceback__)[-1]
+        location = f"{PurePath(frame.filename).name}:{frame.lineno}"
+        raise Poison(f"{setting} {path} raised {type(error).__name__} at {location}: {error}") from error
+
+
+def _rule_order(order: Order) -> RuleOrder:
+    placed = order.placed
+    assert placed is not None  # noqa: S101 - only placed orders have jobs
+    active = {units.line for units in order.to_plan()}
+    active |= {units.line for assignment in order.assignments for units in assignment.units}
+    return RuleOrder(
+        order_id=decode_id(placed.order_id),
+        lines=tuple(replace(line, sku=decode_id(line.sku)) for line in placed.lines if line.number in active),
+        total=placed.total.amount,
+        currency=placed.total.currency,
+        country=placed.country,
+        placed_at=placed.placed_at,
+        service=placed.service.value,
+        channel=placed.channel,
+        tags=placed.tags,
+    )

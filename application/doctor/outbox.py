@@ -1,0 +1,26 @@
+"""Health check for the transactional outbox. Rejected orders are reported as dead letters instead."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from orderwright.application.doctor.findings import Finding
+
+if TYPE_CHECKING:
+    from orderwright.application.ports.outbox import Outbox
+
+MAX_WAIT = timedelta(minutes=1)
+
+
+def examine(outbox: "Outbox | None") -> Iterator[Finding]:
+    """Check that the intake forwards orders. Yields nothing if no outbox is configured."""
+    if outbox is None:
+        return
+    pending, age = outbox.backlog()
+    why = f"pending orders: {pending}"
+    if age <= MAX_WAIT:
+        yield Finding(check="outbox", state="ok", why=why)
+    else:
+        why += f"; the oldest has waited {age.total_seconds():.0f} s"
+        fix = "run `orderwright intake` with outbox_url set, and check its log and the setting intake_open"
+        yield Finding(check="outbox", state="fail", why=why, fix=fix)

@@ -1,0 +1,51 @@
+"""The port through which the intake reads the transactional outbox, a table in the shop application's database."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Literal, NamedTuple, Protocol
+
+from orderwright.application.submission import FieldError
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OutboxStatus:
+    """The status of an order in the outbox.
+
+    Attributes:
+        state: `pending` until the intake forwards the order. An identical repeat of an order is also `accepted`.
+        errors: The reasons for a rejection.
+        dead_letter_id: The dead letter that holds a rejected order.
+    """
+
+    state: Literal["pending", "accepted", "rejected"]
+    errors: Sequence[FieldError] = ()
+    dead_letter_id: int | None = None
+
+
+class PendingOrder(NamedTuple):
+    document: bytes
+    traceparent: str | None
+
+
+BatchHandler = Callable[[Mapping[int, PendingOrder]], Mapping[int, OutboxStatus]]
+"""Receives pending orders by row ID, and returns the new status of each row."""
+
+
+class Outbox(Protocol):
+    """The outbox table. Methods raise `StoreUnavailable`, also if the table or a privilege is missing."""
+
+    def process_batch(self, handle: BatchHandler) -> int:
+        """Lock pending rows, replace their documents with the results of `handle`, and return the number of rows.
+
+        Rows that another process has locked are skipped. If `handle` raises an exception, all rows stay pending.
+        """
+        ...
+
+    def prune(self, retention: timedelta) -> int:
+        """Delete one batch of rows that were forwarded more than `retention` ago, and return the number of rows."""
+        ...
+
+    def backlog(self) -> tuple[int, timedelta]:
+        """Return the number of pending orders and the age of the oldest."""
+        ...

@@ -1,0 +1,13 @@
+"""Import the shop's own projections and business rules."""
+
+import sys
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
+
+
+def import_object(path: str) -> Any:  # noqa: ANN401 - a class or function
+    """Import `module:name` from the installed packages or the working directory."""
+    if path.partition(":")[0] not in sys.modules and (directory := str(Path.cwd())) not in sys.path:
+        sys.path.append(directory)  # last, so that it cannot shadow an installed package
+    return resolve_name(path)

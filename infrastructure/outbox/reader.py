@@ -1,0 +1,86 @@
+"""Lock and update pending outbox rows for the intake.
+
+Rows are selected by state, never by a saved position, so a transaction that commits late is not skipped. Row locks
+divide the work among processes. PostgreSQL releases the locks of a process that crashes, or that freezes for 10 s.
+"""
+
+import json
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+
+from psycopg import IsolationLevel
+from psycopg import errors as pg
+
+from orderwright.application.ports.messaging import MAX_BODY_BYTES
+from orderwright.application.ports.outbox import BatchHandler, PendingOrder
+from orderwright.application.support.failpoints import reach
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.infrastructure.postgres.database import Connection, Database, transaction
+
+BATCH_SIZE = 100
+BATCH_BYTES = 4_000_000
+
+_LOCK = """WITH locked AS (
+    SELECT id, document, traceparent FROM orderwright_outbox
+    WHERE state = 'pending' ORDER BY id LIMIT %s FOR UPDATE SKIP LOCKED
+), sized AS (
+    SELECT *, sum(length(document)) OVER (ORDER BY id) - length(document) AS bytes_before FROM locked
+)
+SELECT id, substr(document, 1, %s), traceparent FROM sized WHERE bytes_before < %s ORDER BY id"""
+_UPDATE = """UPDATE orderwright_outbox
+SET document = NULL, state = %s, errors = %s, dead_letter_id = %s, forwarded_at = now() WHERE id = %s"""
+_PRUNE = """DELETE FROM orderwright_outbox WHERE id = ANY (ARRAY(
+    SELECT id FROM orderwright_outbox WHERE forwarded_at < now() - %s AND state <> 'pending'
+    LIMIT 1000 FOR UPDATE SKIP LOCKED
+))"""
+_BACKLOG = "SELECT count(*), coalesce(now() - min(created_at), '0') FROM orderwright_outbox WHERE state = 'pending'"
+_CAN_WRITE = "SELECT bool_and(has_table_privilege('orderwright_outbox', p)) FROM unnest(ARRAY['UPDATE', 'DELETE']) p"
+_NO_PRIVILEGE = "the role in outbox_url needs SELECT, UPDATE and DELETE on orderwright_outbox; grant them"
+_NO_TABLE = "the database in outbox_url has no table orderwright_outbox; `orderwright migrate sql --outbox` prints it"
+
+
+class PostgresOutbox:
+    """Implements `Outbox`."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def process_batch(self, handle: BatchHandler) -> int:
+        with self._transaction() as connection:
+            # One byte more than the limit is enough to reject an oversized document.
+            rows = connection.execute(_LOCK, [BATCH_SIZE, MAX_BODY_BYTES + 1, BATCH_BYTES], binary=True).fetchall()
+            if not rows:
+                return 0
+            reach("after_outbox_lock")
+            updates = []
+            for row_id, status in handle({row[0]: PendingOrder(*row[1:]) for row in rows}).items():
+                errors = json.dumps([{"field": error.field, "reason": error.reason} for error in status.errors])
+                updates.append((status.state, errors, status.dead_letter_id, row_id))
+            connection.cursor().executemany(_UPDATE, updates)
+            reach("before_outbox_commit")
+        return len(rows)
+
+    def prune(self, retention: timedelta) -> int:
+        with self._transaction() as connection:
+            return connection.execute(_PRUNE, [retention]).rowcount
+
+    def backlog(self) -> tuple[int, timedelta]:
+        with self._transaction() as connection:
+            [(pending, age)] = connection.execute(_BACKLOG)
+            if connection.execute(_CAN_WRITE).fetchone() != (True,):
+                raise StoreUnavailable(_NO_PRIVILEGE)
+        return pending, age
+
+    @contextmanager
+    def _transaction(self) -> Iterator[Connection]:
+        with self._database.connection() as connection:
+            # With a stricter default, the forwarder could cause serialization failures in the application.
+            connection.isolation_level = IsolationLevel.READ_COMMITTED
+            try:
+                with transaction(connection):
+                    yield connection
+            except (pg.UndefinedTable, pg.UndefinedColumn):
+                raise StoreUnavailable(_NO_TABLE) from None
+            except pg.InsufficientPrivilege:
+                raise StoreUnavailable(_NO_PRIVILEGE) from None

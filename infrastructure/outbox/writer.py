@@ -1,0 +1,113 @@
+"""Create, write and query the outbox table through the application's own connection, without committing."""
+
+import json
+import re
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+import psycopg
+from psycopg.rows import tuple_row
+
+from orderwright.application.ports.outbox import OutboxStatus
+from orderwright.application.submission import FieldError
+from orderwright.application.support.trace_context import current_traceparent
+
+# Applications own this table, so Orderwright's migrations cannot change it. Every release must work with this schema.
+SCHEMA = (
+    """CREATE TABLE IF NOT EXISTS orderwright_outbox (
+    id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    order_id text NOT NULL,
+    document bytea,
+    traceparent text,
+    state text NOT NULL DEFAULT 'pending' CHECK (state IN ('pending', 'accepted', 'rejected')),
+    errors json NOT NULL DEFAULT '[]',
+    dead_letter_id bigint,
+    created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+    forwarded_at timestamptz,
+    CHECK ((state = 'pending') = (document IS NOT NULL))
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 0)""",
+    # ANALYZE would otherwise copy sample documents, with their personal data, into pg_statistic.
+    "ALTER TABLE orderwright_outbox ALTER document SET STATISTICS 0",
+    "CREATE INDEX IF NOT EXISTS orderwright_outbox_pending ON orderwright_outbox (id) WHERE state = 'pending'",
+    "CREATE INDEX IF NOT EXISTS orderwright_outbox_order_id ON orderwright_outbox (order_id)",
+    "CREATE INDEX IF NOT EXISTS orderwright_outbox_forwarded_at ON orderwright_outbox (forwarded_at)",
+)
+_INSERT = """INSERT INTO orderwright_outbox (order_id, document, traceparent)
+VALUES (%(order_id)s, %(document)s, %(traceparent)s)"""
+_STATUS = """SELECT state, CAST(errors AS text), dead_letter_id FROM orderwright_outbox
+WHERE order_id = %(order_id)s ORDER BY id DESC LIMIT 1"""
+
+
+def create_table(connection: object) -> None:
+    for statement in SCHEMA:
+        _execute(connection, statement, {})
+
+
+def insert(connection: object, order_id: str, document: bytes) -> None:
+    _execute(connection, _INSERT, _row(order_id, document))
+
+
+async def insert_async(connection: Any, order_id: str, document: bytes) -> None:  # noqa: ANN401 - optional libraries
+    if isinstance(connection, psycopg.AsyncConnection):
+        async with psycopg.AsyncCursor(connection) as cursor:
+            await cursor.execute(_INSERT, _row(order_id, document))
+    elif _is_instance(connection, "sqlalchemy.ext.asyncio", "AsyncSession", "AsyncConnection"):
+        await connection.run_sync(insert, order_id, document)
+    else:
+        raise TypeError(
+            f"submit_async cannot use this {type(connection).__name__}: pass a psycopg AsyncConnection, or a "
+            "SQLAlchemy AsyncSession or AsyncConnection"
+        )
+
+
+def latest_status(connection: object, order_id: str) -> OutboxStatus | None:
+    row = _execute(connection, _STATUS, {"order_id": order_id})
+    if row is None:
+        return None
+    state, errors, dead_letter_id = row
+    return OutboxStatus(
+        state=state, errors=tuple(FieldError(**error) for error in json.loads(errors)), dead_letter_id=dead_letter_id
+    )
+
+
+def _row(order_id: str, document: bytes) -> dict[str, object]:
+    return {"order_id": order_id, "document": document, "traceparent": current_traceparent() or None}
+
+
+def _execute(connection: Any, statement: str, parameters: Mapping[str, object]) -> Any:  # noqa: ANN401 - as above
+    """Execute the statement and return its first row, if any.
+
+    Only known connection types are accepted. With a pool, an engine or an async connection, the statement could run
+    outside the caller's transaction or not at all.
+    """
+    if _is_instance(connection, "sqlalchemy.orm", "Session", "scoped_session"):
+        connection = connection.connection()
+    if _is_instance(connection, "sqlalchemy.engine", "Connection"):
+        _require_postgres(connection.dialect.name)
+        query = sys.modules["sqlalchemy"].text(re.sub(r"%\((\w+)\)s", r":\1", statement))
+        result = connection.execute(query, parameters)
+        return result.first() if result.returns_rows else None
+    if isinstance(connection, psycopg.Connection):
+        cursor = psycopg.Cursor(connection, row_factory=tuple_row)  # ignores the application's own factories
+    elif hasattr(connection, "in_atomic_block"):  # Django's connection is a proxy, so isinstance does not work
+        _require_postgres(connection.vendor)
+        cursor = connection.cursor()
+    else:
+        raise TypeError(
+            f"the outbox cannot use this {type(connection).__name__}: pass a psycopg 3 Connection, "
+            "django.db.connection, or a SQLAlchemy Session or Connection; in async code, call submit_async"
+        )
+    with cursor:
+        cursor.execute(statement, parameters)
+        return cursor.fetchone() if cursor.description else None
+
+
+def _is_instance(value: object, module: str, *classes: str) -> bool:
+    """Check against the classes of an optional library without importing it."""
+    return module in sys.modules and isinstance(value, tuple(getattr(sys.modules[module], name) for name in classes))
+
+
+def _require_postgres(vendor: str) -> None:
+    if vendor != "postgresql":
+        raise TypeError(f"the outbox needs PostgreSQL, but this connection uses {vendor}; use Client.submit instead")

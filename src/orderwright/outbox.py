@@ -1,0 +1,65 @@
+"""Submit orders inside your application's own database transaction.
+
+    with transaction.atomic():
+        order.save()
+        outbox.submit(connection, {...})
+
+These functions read no settings and use only the connection that you pass. They never commit or roll back.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+from unicodedata import normalize
+
+from orderwright.application.ports.outbox import OutboxStatus
+from orderwright.application.submission import encode_order, parse_order
+from orderwright.entrypoints.bootstrap import outbox_writer
+
+__all__ = ["OutboxStatus", "create_table", "status", "submit", "submit_async"]
+
+
+def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
+    """Validate an order and write it to the outbox. The intake forwards it if your transaction commits.
+
+    Args:
+        connection: A psycopg 3 `Connection`, `django.db.connection`, or a SQLAlchemy `Session` or `Connection`.
+        order: The order as a dictionary, or as JSON text or bytes.
+
+    Returns:
+        The order ID.
+
+    Raises:
+        Refusal: The order is invalid. Nothing was written, and the transaction remains usable.
+        TypeError: The connection is of another type, or its database is not PostgreSQL.
+    """
+    order_id, document = _validate(order)
+    outbox_writer.insert(connection, order_id, document)
+    return order_id
+
+
+async def submit_async(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
+    """Like `submit`, for a psycopg `AsyncConnection`, or a SQLAlchemy `AsyncSession` or `AsyncConnection`."""
+    order_id, document = _validate(order)
+    await outbox_writer.insert_async(connection, order_id, document)
+    return order_id
+
+
+def status(connection: object, order_id: str) -> OutboxStatus | None:
+    """Return the status of the latest submission with this order ID, or None if the outbox has none.
+
+    The intake deletes a submission 30 days after forwarding it.
+    """
+    return outbox_writer.latest_status(connection, normalize("NFC", order_id))
+
+
+def create_table(connection: object) -> None:
+    """Create the table `orderwright_outbox` unless it exists. Call this from a migration of your application."""
+    outbox_writer.create_table(connection)
+
+
+def _validate(order: Mapping[str, Any] | bytes | str) -> tuple[str, bytes]:
+    if isinstance(order, Mapping):
+        order = encode_order(order)
+    elif isinstance(order, str):
+        order = order.encode(errors="surrogatepass")
+    return normalize("NFC", parse_order(order).order_id), order
