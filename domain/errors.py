@@ -28,6 +28,14 @@ class CommandRefused(OrderwrightError):
         super().__init__(f"{field}: {reason}" if field else reason)
 
 
+class NotFound(CommandRefused):
+    """The order, parcel or other object does not exist."""
+
+
+class PermissionDenied(OrderwrightError):
+    """The API token is invalid or revoked, or lacks the scope that the call needs."""
+
+
 class VersionConflict(OrderwrightError):
     """Another writer appended to the stream first. Reload the stream and decide again."""
 

@@ -41,7 +41,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.dead_letter_events import dead_letter_stream
-from orderwright.domain.errors import CommandRefused, Poison
+from orderwright.domain.errors import CommandRefused, NotFound, Poison
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Authorized
@@ -97,7 +97,7 @@ class DeadLetterManager:
         """Return a dead letter with its body. Raises `CommandRefused` if it does not exist."""
         records = self.dead_letters.get([letter_id])
         if not records:
-            raise CommandRefused(f"there is no dead letter {letter_id}")
+            raise NotFound(f"there is no dead letter {letter_id}")
         return records[0]
 
     def history(self, record: DeadLetterRecord) -> list[RecordedEvent]:

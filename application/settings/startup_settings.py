@@ -70,6 +70,7 @@ _EXPECTED_FORMATS = {
     "hold_rule": "module:function, such as shop.rules:hold_reason",
     "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
     "mail_language": "a language tag, such as en or pt-BR",
+    "api_url": "an https:// or http:// URL without a password",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
     "web_proxy": "an IP address or network, such as 10.0.0.0/8",
 }
@@ -381,6 +382,11 @@ class Settings(BaseModel):
     backorder_recheck_s: Seconds = Field(
         3_600.0, description="interval at which backorders are replanned even if no stock arrives"
     )
+    api_url: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
+        "", description="URL of the HTTP API; if set, Client.connect() uses it instead of the database"
+    )
+    api_token: SecretStr | None = Field(None, description="token that Client.connect() sends to the HTTP API")
+    api_rate_limit: int = Field(200, ge=1, description="API requests per second, for each token and web process")
     web_user_header: Annotated[str, Field(pattern=r"^([A-Za-z][A-Za-z0-9-]{0,63})?$")] = Field(
         "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
     )

@@ -9,7 +9,7 @@ forever, and so can a library that calls `recv` itself (libpq). Shutting the soc
 
 A lock guarantees that the watchdog never touches the socket after the `with` block exits. A file descriptor is
 duplicated on entry, so a reused descriptor number is never shut down. Deadlines use the monotonic clock. One daemon
-thread, started on first use, handles all deadlines. Not fork-safe.
+thread, started on first use, handles all deadlines. A forked child starts its own.
 """
 
 import os
@@ -63,6 +63,10 @@ class Watchdog:
     """Background thread that enforces all socket deadlines of the process."""
 
     def __init__(self) -> None:
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget the thread and all deadlines. After a fork, they belong to the parent."""
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._heap: list[tuple[float, int, Deadline]] = []
@@ -126,3 +130,4 @@ def _shutdown(sock: socket.socket) -> None:
 
 
 watchdog = Watchdog()
+os.register_at_fork(after_in_child=watchdog.reset)

@@ -31,7 +31,7 @@ def dev(
     *,
     port: Annotated[
         int | None,
-        typer.Option(help="dashboard port (default: 8080, or a free port if it is in use)", min=0, max=65535),
+        typer.Option(help="dashboard and API port (default: 8080, or a free port if it is in use)", min=0, max=65535),
     ] = None,
     headless: Annotated[bool, typer.Option("--headless", help="print only logs, without status updates")] = False,
 ) -> int:
@@ -39,7 +39,7 @@ def dev(
 
     Starts the workers, relay, projector, intake and dead-letter consumer, and restarts any that exit. The simulator is
     skipped if gateway_url is set. `orderwright alerts` also runs if alert_mail is set. With the `web` extra installed,
-    the dashboard is served at the printed URL.
+    the dashboard and the HTTP API are served at the printed URL.
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory
@@ -92,7 +92,7 @@ def _dashboard_process(port: int | None) -> "Child":
 
     def arguments() -> list[str]:
         """Pick the port on each start, because another process may take it before the server binds."""
-        return ["web", "--serve", "dashboard", "--port", str(free_port(DASHBOARD_PORT) if port is None else port)]
+        return ["web", "--serve", "dashboard,api", "--port", str(free_port(DASHBOARD_PORT) if port is None else port)]
 
     return Child(name="web", arguments=arguments, stage=1)
 

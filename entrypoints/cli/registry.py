@@ -32,6 +32,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     stock,
     submit,
     subscriptions,
+    tokens,
     users,
     web,
 )
@@ -60,6 +61,7 @@ PANELS = {
         "dlq",
         "settings",
         "users",
+        "tokens",
         "config",
         "schemas",
     ),

@@ -1,4 +1,4 @@
-"""`orderwright web`: the HTTP server for incoming webhooks and the admin dashboard."""
+"""`orderwright web`: the HTTP server for the API, the admin dashboard, incoming webhooks and metrics."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -27,7 +27,7 @@ EXPOSURE_WARNING = (
 def web(
     cli: Cli,
     components: Annotated[
-        str, typer.Option("--serve", help="what to serve, comma-separated: webhooks, dashboard")
+        str, typer.Option("--serve", help="what to serve, comma-separated: webhooks, dashboard, api, metrics")
     ] = "webhooks",
     host: Annotated[str, typer.Option(help="address to listen on; use a reverse proxy for TLS")] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 8080,
@@ -35,7 +35,7 @@ def web(
     *,
     with_parent: WithParent = False,
 ) -> int:
-    """Serve the endpoints for incoming webhooks, the admin dashboard, or both."""
+    """Serve any of the HTTP API, the admin dashboard, incoming webhooks and Prometheus metrics."""
     require_web_extra()
     from orderwright.entrypoints.web.dashboard.auth import is_loopback
     from orderwright.entrypoints.web.server import Address
@@ -44,7 +44,7 @@ def web(
     available = {canonical_name(name): name for name in MOUNT_FACTORIES}
     requested = dict.fromkeys(canonical_name(name.strip()) for name in components.split(",") if name.strip())
     if not requested or requested.keys() - available.keys():
-        raise Usage(f"--serve {components!r}: expected a comma-separated list of {' and '.join(available)}")
+        raise Usage(f"--serve {components!r}: expected a comma-separated list of {', '.join(available)}")
     names = [available[name] for name in requested]
     address = Address(host=host, port=port, port_file=port_file)
 
@@ -54,6 +54,10 @@ def web(
             cli.echo(f"dashboard URL: {url}")
             if not is_loopback(host):
                 cli.echo(EXPOSURE_WARNING)
+        if "api" in names:
+            cli.echo(f"HTTP API: /api/v1 on port {role.port}; create a token with `orderwright tokens create`")
+            if not is_loopback(host):
+                cli.echo("warning: API tokens are sent unencrypted unless a reverse proxy provides TLS")
         return role
 
     return serve(cli, "web", create_role, with_parent=with_parent)

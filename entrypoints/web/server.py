@@ -5,6 +5,7 @@ only complete ones to the threads, so a slow client occupies a socket but no thr
 receiving a request, and draining on shutdown.
 """
 
+import json
 import logging
 import time
 from collections.abc import Callable
@@ -18,6 +19,7 @@ import structlog
 from waitress import wasyncore
 from waitress.channel import HTTPChannel
 from waitress.server import TcpWSGIServer
+from waitress.task import ErrorTask
 
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import Misconfigured
@@ -47,9 +49,26 @@ class Address:
     port_file: Path | None = None
 
 
+class _ErrorTask(ErrorTask):
+    """Responds to a request that waitress refuses, for example for its size. API clients get RFC 9457 details."""
+
+    def execute(self) -> None:
+        request: Any = self.request
+        if not getattr(request, "path", "").startswith("/api/"):
+            super().execute()
+            return
+        error = request.error
+        detail = error.body if error.code == 413 else "the server could not read the HTTP request"
+        body = json.dumps({"type": "about:blank", "title": error.reason, "status": error.code, "detail": detail})
+        headers = [("Content-Type", "application/problem+json")]
+        error.to_response = lambda *_: (f"{error.code} {error.reason}", headers, body.encode())
+        super().execute()
+
+
 class _Channel(HTTPChannel):
     """A connection that tracks when its current request began to arrive."""
 
+    error_task_class = _ErrorTask
     _request_started = 0.0
 
     def received(self, data: bytes) -> bool:
@@ -69,7 +88,9 @@ class _Listener(TcpWSGIServer):
     channel_class = _Channel
 
 
-def _listener(application: "WSGIApplication", address: Address, sockets: dict[int, Any]) -> _Listener:
+def _listener(
+    application: "WSGIApplication", address: Address, sockets: dict[int, Any], max_body_bytes: int
+) -> _Listener:
     """Bind the listening socket. Raise `Misconfigured` on failure."""
     try:
         return _Listener(
@@ -80,7 +101,7 @@ def _listener(application: "WSGIApplication", address: Address, sockets: dict[in
             threads=THREADS,
             connection_limit=MAX_CONNECTIONS,
             max_request_header_size=MAX_HEADER_BYTES,
-            max_request_body_size=MAX_BODY_BYTES,
+            max_request_body_size=max_body_bytes,
             channel_timeout=IDLE_TIMEOUT_S,
             cleanup_interval=1,
             ident="",
@@ -102,6 +123,7 @@ class Server:
         grace_s: float,
         heartbeat: HeartbeatPort,
         is_ready: Callable[[], bool],
+        max_body_bytes: int = MAX_BODY_BYTES,
     ) -> None:
         self._address = address
         self._grace_s = grace_s
@@ -109,7 +131,7 @@ class Server:
         self._is_ready = is_ready
         self._stopping = Event()
         self._sockets: dict[int, Any] = {}
-        self._listener = _listener(application, address, self._sockets)
+        self._listener = _listener(application, address, self._sockets, max_body_bytes)
         self.port = int(getattr(self._listener, "effective_port"))  # noqa: B009 - missing from the type stubs
 
     def run(self) -> bool:

@@ -1,6 +1,6 @@
-"""The web server process, which serves the dashboard, the webhook endpoints, or both.
+"""The web server process, which serves the HTTP API, the dashboard, incoming webhooks and metrics.
 
-The `--serve` option selects which of the two to load. No URL can reach one that is not selected.
+The `--serve` option selects which of them to load. No URL can reach one that is not selected.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -14,7 +14,7 @@ from orderwright.application.support.trace_context import use_traceparent
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
-from orderwright.entrypoints.web.server import Address, Server
+from orderwright.entrypoints.web.server import MAX_BODY_BYTES, Address, Server
 from orderwright.entrypoints.web.webhooks import create_webhooks
 
 if TYPE_CHECKING:
@@ -44,6 +44,14 @@ class Mount(NamedTuple):
     application: "WSGIApplication"
     task: BackgroundTask | None = None
     startup_path: Callable[[], str] | None = None
+    max_body_bytes: int = MAX_BODY_BYTES
+
+
+def _api(runtime: Runtime) -> Mount:
+    from orderwright.application.api.submission import MAX_REQUEST_BYTES
+    from orderwright.entrypoints.web.api.app import ApiApplication
+
+    return Mount("/api", ApiApplication(runtime), max_body_bytes=MAX_REQUEST_BYTES + 1)  # the limit is exclusive
 
 
 def _metrics(runtime: Runtime) -> Mount:
@@ -65,6 +73,7 @@ def _dashboard(runtime: Runtime) -> Mount:
 MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
     "webhooks": _webhooks,
     "dashboard": _dashboard,
+    "api": _api,
     "metrics": _metrics,
 }
 
@@ -80,6 +89,7 @@ class WebRole:
             grace_s=grace_s,
             heartbeat=heartbeat,
             is_ready=self._is_ready,
+            max_body_bytes=max((mount.max_body_bytes for mount in mounts), default=MAX_BODY_BYTES),
         )
         self.port = self._server.port
         self._host = address.host if address.host not in WILDCARD_HOSTS else "127.0.0.1"

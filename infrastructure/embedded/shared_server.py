@@ -5,6 +5,7 @@ killed, the watchdog in `guard.py` acquires the lock and stops the server.
 """
 
 import fcntl
+import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -32,7 +33,7 @@ def stop_left_behind(directory: Path) -> None:
 def embedded_server(data_dir: Path) -> Iterator[EmbeddedPostgres]:
     """Yield the data directory's running server. On exit, stop it unless another process is still using it."""
     data_dir.mkdir(parents=True, exist_ok=True)
-    server = EmbeddedPostgres(data_dir / "postgres")
+    server, pid = EmbeddedPostgres(data_dir / "postgres"), os.getpid()
     with (data_dir / "users.lock").open("ab") as users_lock:
         fcntl.flock(users_lock, fcntl.LOCK_SH)
         try:
@@ -41,14 +42,19 @@ def embedded_server(data_dir: Path) -> Iterator[EmbeddedPostgres]:
                 _start_watchdog(data_dir)
             yield server
         finally:
-            with (data_dir / "leaving.lock").open("ab") as exit_lock:  # serialize exits, so that one process is last
-                fcntl.flock(exit_lock, fcntl.LOCK_EX)
-                if _is_last_user(users_lock.fileno()):
-                    server.start()
-                    server.stop()
-                else:
-                    fcntl.flock(users_lock, fcntl.LOCK_SH)  # if the watchdog took the lock, wait for it to finish
-                fcntl.flock(users_lock, fcntl.LOCK_UN)
+            if os.getpid() == pid:  # a forked child shares its parent's lock and must not release it
+                _release(server, data_dir, users_lock.fileno())
+
+
+def _release(server: EmbeddedPostgres, data_dir: Path, users_lock: int) -> None:
+    with (data_dir / "leaving.lock").open("ab") as exit_lock:  # serialize exits, so that one process is last
+        fcntl.flock(exit_lock, fcntl.LOCK_EX)
+        if _is_last_user(users_lock):
+            server.start()
+            server.stop()
+        else:
+            fcntl.flock(users_lock, fcntl.LOCK_SH)  # if the watchdog took the lock, wait for it to finish
+        fcntl.flock(users_lock, fcntl.LOCK_UN)
 
 
 def _start_watchdog(data_dir: Path) -> None:

@@ -36,7 +36,7 @@ _READ_MODELS = (
     "attention_items_v1",
 )
 _KEYS_TABLE = "person_keys"
-_LOGIN_TABLES = ("web_users", "web_sessions", "web_tries")
+_LOGIN_TABLES = ("web_users", "web_sessions", "web_tries", "api_tokens")
 # (writer, projector) privileges per table. The reader can read all but the customer keys and login tables.
 TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "events": (_APPEND, _READ),
@@ -61,6 +61,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "histories": (_READ, _READ),
     "sealings": ("", ""),
     "watch_notes": (_WRITE, ""),
+    "idempotency_keys": (_ALL, ""),
     "web_openings": (_APPEND, ""),
     **dict.fromkeys(_LOGIN_TABLES, (_ALL, "")),
     _KEYS_TABLE: (_WRITE, ""),

@@ -1,9 +1,10 @@
 """The public Python API of Orderwright.
 
-    from orderwright import OrderProducer
+    from orderwright import Client
 
-    with OrderProducer.connect() as producer:
-        order_id = producer.submit({...})
+    with Client.connect() as client:
+        client.submit({...})
+        order = client.get_order("SHOP-1")
 
 Exports are loaded on first use, so importing this package is fast.
 """
@@ -23,11 +24,14 @@ if TYPE_CHECKING:
         CommandRefused,
         IntakeClosed,
         Misconfigured,
+        NotFound,
         OrderwrightError,
         OutcomeUnknown,
+        PermissionDenied,
         StoreUnavailable,
         Transient,
     )
+    from orderwright.entrypoints.client.client import Client
     from orderwright.entrypoints.client.order_desk import OrderDesk
     from orderwright.entrypoints.client.order_producer import OrderProducer
     from orderwright.entrypoints.client.subscription import Subscription
@@ -37,15 +41,18 @@ __all__ = [
     "AlreadyKnown",
     "Batch",
     "BrokerUnavailable",
+    "Client",
     "CommandRefused",
     "FieldError",
     "IntakeClosed",
     "Misconfigured",
+    "NotFound",
     "OrderDesk",
     "OrderProducer",
     "OrderwrightError",
     "Outcome",
     "OutcomeUnknown",
+    "PermissionDenied",
     "Projection",
     "Refusal",
     "Refused",
@@ -60,7 +67,7 @@ __all__ = [
 _EXPORTS_BY_MODULE = {
     "domain.errors": (
         *("BrokerUnavailable", "CommandRefused", "IntakeClosed", "Misconfigured", "OrderwrightError", "OutcomeUnknown"),
-        *("StoreUnavailable", "Transient"),
+        *("NotFound", "PermissionDenied", "StoreUnavailable", "Transient"),
     ),
     "application.business_rules": ("RuleOrder",),
     "application.projections.batch": ("Batch",),
@@ -68,6 +75,7 @@ _EXPORTS_BY_MODULE = {
     "application.projections.table": ("Table",),
     "application.submission": ("FieldError", "Refusal"),
     "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
+    "entrypoints.client.client": ("Client",),
     "entrypoints.client.order_desk": ("OrderDesk",),
     "entrypoints.client.order_producer": ("OrderProducer",),
     "entrypoints.client.subscription": ("Subscription",),

@@ -74,9 +74,8 @@ def test_error_table_lists_every_exported_exception() -> None:
     documented = set(re.findall(r"^\| `([A-Z]\w+)` \|", PAGE.text, re.MULTILINE))
     exported = {name for name in orderwright.__all__ if isinstance(getattr(orderwright, name), type)}
     errors = {name for name in exported if issubclass(getattr(orderwright, name), OrderwrightError)}
-    assert (
-        documented == set(TRIGGERS) == errors - {"OrderwrightError", "Transient", "CommandRefused"}
-    )  # the last is `OrderDesk`'s
+    of_other_clients = {"CommandRefused", "NotFound", "PermissionDenied"}
+    assert documented == set(TRIGGERS) == errors - {"OrderwrightError", "Transient", *of_other_clients}
 
 
 @pytest.mark.parametrize("name", TRIGGERS)

@@ -29,6 +29,8 @@ def prose(text: str | None) -> str:
 
 def type_name(annotation: object) -> str:
     """Format a type without module prefixes, identically on all supported Python versions."""
+    if isinstance(annotation, list):  # the parameters of a Callable
+        return f"[{', '.join(map(type_name, annotation))}]"
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin in (Union, UnionType):
         return " | ".join(map(type_name, arguments))
@@ -42,6 +44,8 @@ def type_name(annotation: object) -> str:
 
 
 def literal(value: object) -> str:
+    if value is ...:
+        return "..."
     return f"{type(value).__name__}.{value.name}" if isinstance(value, Enum) else repr(value)
 
 

@@ -8,7 +8,7 @@ from enum import Enum
 from msgspec import Struct
 
 import orderwright
-from orderwright import commands, outbox, testing
+from orderwright import commands, models, outbox, testing
 from orderwright.events import Envelope
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
@@ -17,7 +17,7 @@ LINE_LENGTH = 100
 
 def blocks() -> list[str]:
     result = []
-    for module in (orderwright, commands, outbox, testing):
+    for module in (orderwright, models, commands, outbox, testing):
         names = module.__all__
         result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
         for name in names:
@@ -47,7 +47,7 @@ def _describe(cls: object) -> list[str]:
 def _members(cls: type) -> list[str]:
     result = []
     for name in vars(cls):
-        if name.startswith("_"):
+        if name.startswith("_") or name == "from_runtime":  # takes an internal type
             continue
         member = getattr(cls, name)
         if inspect.isroutine(member):

@@ -1,0 +1,1 @@
+"""The operations and public models that `Client` and the HTTP API share. Start with `operations.py`."""

@@ -1,0 +1,112 @@
+"""Derive an API operation from a command class. The command's fields become the operation's arguments."""
+
+import inspect
+import re
+from collections.abc import Callable, Iterable, Mapping
+from typing import Annotated, Any
+
+from msgspec import Meta, Struct, structs
+
+from orderwright.application.api.context import Context
+from orderwright.application.api.operation import MAX_INTEGER, Id, Number, stored_id
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
+from orderwright.application.commands.validation import Lines
+from orderwright.domain.errors import NotFound
+from orderwright.domain.values import Address
+
+
+class LineQuantity(Struct, frozen=True, forbid_unknown_fields=True):
+    """A quantity of one order line. Lines count from 1."""
+
+    line: Number
+    quantity: Number
+
+
+class DeliveryItem(Struct, frozen=True, forbid_unknown_fields=True):
+    """The units of one SKU that a warehouse received."""
+
+    warehouse: Id
+    sku: Id
+    quantity: Number
+
+
+class NewAddress(Address, frozen=True, forbid_unknown_fields=True):
+    """A shipping address. `country` is an ISO 3166 alpha-2 code."""
+
+
+class CommandResponse(Struct, frozen=True, kw_only=True):
+    """The outcome of a command. `reason` may explain the status `too_late`."""
+
+    status: Status
+    effect: Effect
+    events: tuple[str, ...]
+    awaited: tuple[str, ...]
+    reason: str | None
+
+    def to_result(self) -> CommandResult:
+        values = structs.asdict(self)
+        reason = values.pop("reason")
+        return CommandResult(**values, refusal=TooLate(reason) if reason else None)
+
+
+_Integer = Annotated[int, Meta(ge=-MAX_INTEGER, le=MAX_INTEGER)]
+_JSON_TYPES: Mapping[Any, Any] = {int: _Integer, Address: NewAddress}
+_JSON_TYPES = {**_JSON_TYPES, **{kind | None: json | None for kind, json in _JSON_TYPES.items()}}
+_ROW_TYPES: Mapping[Any, Any] = {
+    Lines: LineQuantity,
+    Lines | None: LineQuantity,
+    Iterable[tuple[str, str, int]]: DeliveryItem,
+}
+"""The fields that hold tuples in Python and objects in JSON."""
+
+
+def operation_name(kind: type[Command]) -> str:
+    """Return the name of a command's operation, such as `cancel_order`."""
+    return re.sub(r"(?<!^)(?=[A-Z])", "_", kind.__name__).lower()
+
+
+def command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
+    """Return the function of the operation that executes this command."""
+    fields = inspect.signature(kind).parameters
+
+    def execute(context: Context, *, dry_run: bool = False, **values: Any) -> CommandResponse:  # noqa: ANN401
+        for name, value in values.items():
+            if fields[name].annotation in _ROW_TYPES:
+                values[name] = tuple(map(structs.astuple, value))
+        if "order_id" in values and not context.backend.store.read_orders([stored_id(values["order_id"], "order_id")]):
+            raise NotFound(f"there is no order {values['order_id']}")
+        handler = context.backend.handler()
+        result = handler.execute(kind(**values), actor=context.actor, key=context.key, dry_run=dry_run)
+        return CommandResponse(
+            status=result.status,
+            effect=result.effect,
+            events=result.events,
+            awaited=result.awaited,
+            reason=result.refusal.reason if result.refusal else None,
+        )
+
+    signature = inspect.signature(execute)
+    context, dry_run, _ = signature.parameters.values()
+    arguments = [field.replace(kind=field.KEYWORD_ONLY, annotation=_json_type(field)) for field in fields.values()]
+    execute.__signature__ = signature.replace(parameters=[context, *arguments, dry_run])  # type: ignore[attr-defined]
+    execute.__name__, execute.__doc__ = operation_name(kind), kind.__doc__
+    return execute
+
+
+def command_arguments(command: Command) -> dict[str, Any]:
+    """Return the arguments with which a client calls the command's operation."""
+    arguments = {}
+    for name, field in inspect.signature(type(command)).parameters.items():
+        value, row_type = getattr(command, name), _ROW_TYPES.get(field.annotation)
+        if row_type and value is not None:
+            value = [row_type(*row) for row in (value.items() if isinstance(value, Mapping) else value)]
+        arguments[name] = value
+    return arguments
+
+
+def _json_type(field: inspect.Parameter) -> Any:  # noqa: ANN401 - a type annotation
+    if row_type := _ROW_TYPES.get(field.annotation):
+        rows: Any = tuple[row_type, ...]  # type: ignore[valid-type]
+        return rows | None if field.default is None else rows
+    return Id if field.name == "order_id" else _JSON_TYPES.get(field.annotation, field.annotation)

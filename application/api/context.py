@@ -1,0 +1,50 @@
+"""The dependencies and the caller of an API operation."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from orderwright.application.api.order_model import TrackingUrl
+from orderwright.application.api.scopes import Scope
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.dead_letters import DeadLetterManager
+from orderwright.application.intake.accept import Intake
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.event_feed import EventFeed
+from orderwright.application.ports.idempotency_keys import IdempotencyKeys
+from orderwright.application.ports.store import EventReader
+from orderwright.application.projections.read_models import ReadModelRouter
+from orderwright.domain.errors import PermissionDenied
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Backend:
+    """The dependencies of all operations. Most connect on first use, so a read-only database login can run queries."""
+
+    store: EventReader
+    models: ReadModelRouter
+    tracking_url: TrackingUrl
+    open_feed: Callable[[], EventFeed]
+    keys: Callable[[], KeyStore]
+    pseudonyms: Callable[[str], Sequence[str]]
+    """Returns the pseudonyms for one of the shop's customer IDs."""
+    intake: Callable[[str], Intake]
+    """Returns the intake that records the given actor."""
+    handler: Callable[[], CommandHandler]
+    dead_letters: Callable[[], DeadLetterManager]
+    idempotency_keys: Callable[[], IdempotencyKeys]
+    log_data_access: Callable[[str, Sequence[str]], None]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Context:
+    """One call. `key` is its idempotency key, or empty."""
+
+    backend: Backend
+    actor: str
+    scopes: frozenset[str]
+    key: str = ""
+
+    def require(self, scope: Scope) -> None:
+        """Raise `PermissionDenied` unless the caller has the scope."""
+        if scope not in self.scopes:
+            raise PermissionDenied(f"the API token lacks the scope {scope}; create a token with `--scope {scope}`")

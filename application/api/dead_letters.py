@@ -1,0 +1,97 @@
+"""API operations that read and act on dead letters."""
+
+from dataclasses import replace
+
+from orderwright.application.api.context import Context
+from orderwright.application.api.cursors import Cursor, Limit, Paginator
+from orderwright.application.api.models import DeadLetter, Page
+from orderwright.application.api.operation import Id, Number, stored_id
+from orderwright.application.dead_letters.action_types import Operator, Outcome
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+
+
+def list_dead_letters(
+    context: Context,
+    *,
+    state: DeadLetterState = DeadLetterState.OPEN,
+    order_id: Id | None = None,
+    limit: Limit = 50,
+    cursor: Cursor | None = None,
+) -> Page[DeadLetter]:
+    """List dead letters, newest first."""
+    terms = [FilterTerm("state", (state.value,))]
+    if order_id:
+        terms.append(FilterTerm("order", (stored_id(order_id, "order_id"),)))
+    paginator = Paginator(limit, "dead letters", terms)
+    after = paginator.start(cursor, Number) or 0
+    records = context.backend.dead_letters().page(Filter(tuple(terms)), after=after, limit=limit + 1, newest=True)
+    return paginator.page(records, lambda record: record.id, lambda rows: map(_model, rows))
+
+
+def get_dead_letter(context: Context, *, dead_letter_id: Number, personal_data: bool = False) -> DeadLetter:
+    """Get a dead letter. With `personal_data`, it includes the body of a message."""
+    record = context.backend.dead_letters().get(dead_letter_id)
+    if not personal_data or record.body is None:
+        return _model(record)
+    context.backend.log_data_access(context.actor, [f"dead letter {dead_letter_id}"])
+    return replace(_model(record), body=record.body.decode(errors="backslashreplace"))
+
+
+def retry_dead_letter(context: Context, *, dead_letter_id: Number, reason: str) -> DeadLetter:
+    """Queue the failed job or message again."""
+    [outcome] = context.backend.dead_letters().retry([dead_letter_id], Operator(by=context.actor, reason=reason))
+    return _result(context, outcome)
+
+
+def discard_dead_letter(context: Context, *, dead_letter_id: Number, reason: str) -> DeadLetter:
+    """Close a dead letter without retrying it."""
+    [outcome] = context.backend.dead_letters().discard([dead_letter_id], Operator(by=context.actor, reason=reason))
+    return _result(context, outcome)
+
+
+def restore_dead_letter(context: Context, *, dead_letter_id: Number, reason: str) -> DeadLetter:
+    """Reopen a discarded dead letter."""
+    [outcome] = context.backend.dead_letters().restore([dead_letter_id], Operator(by=context.actor, reason=reason))
+    return _result(context, outcome)
+
+
+def resolve_dead_letter(
+    context: Context,
+    *,
+    dead_letter_id: Number,
+    reason: str,
+    happened: bool,
+    reference: str = "",
+    captured: bool = False,
+) -> DeadLetter:
+    """Record whether a service call with an unknown outcome took effect. This cannot be undone.
+
+    `reference` is the service's ID of the result. `captured` means that the checkout captured the payment at once.
+    """
+    if not happened and (reference or captured):
+        raise CommandRefused("omit reference and captured if the call did not take effect", field="happened")
+    manager, operator = context.backend.dead_letters(), Operator(by=context.actor, reason=reason)
+    return _result(context, manager.resolve(dead_letter_id, happened, reference.strip(), operator, taken=captured))
+
+
+def _result(context: Context, outcome: Outcome) -> DeadLetter:
+    current = get_dead_letter(context, dead_letter_id=outcome.letter)
+    if not outcome.done:
+        raise CommandRefused(f"dead letter {outcome.letter}: {outcome.message}")
+    return current
+
+
+def _model(record: DeadLetterRecord) -> DeadLetter:
+    job = record.run
+    return DeadLetter(
+        id=record.id,
+        state=record.state.value,
+        order_id=decode_id(job.order_id) if job else None,
+        step=job.step.value if job else None,
+        queue=None if job else record.origin,
+        attempts=record.attempts,
+        error=record.reason,
+        failed_at=record.died_at,
+    )

@@ -1,0 +1,72 @@
+"""Run an API operation: check the caller's scopes, validate the arguments and apply the idempotency key.
+
+The command handler guarantees that a key takes effect once, because it stores the key with the events. This module adds
+two things for 24 hours: a repeat gets the first result, and any change to the request is refused.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from hashlib import sha256
+from typing import Any
+
+import orjson
+from msgspec import json, structs
+
+from orderwright.application.api.commands import CommandResponse
+from orderwright.application.api.context import Context
+from orderwright.application.api.operation import Operation, Request
+from orderwright.application.api.scopes import Scope
+from orderwright.application.commands.result import KeyConflict, Status
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import MAX_ID_LENGTH
+from orderwright.domain.personal import CustomerIdentity
+
+
+def dispatch(operation: Operation, context: Context, request: Request) -> Any:  # noqa: ANN401 - the operation's result
+    """Return the operation's result. Raises `PermissionDenied`, `CommandRefused` or `Transient`."""
+    context.require(operation.scope)
+    check_key(context.key)
+    arguments = operation.decode(request)
+    if arguments.get("personal_data"):
+        context.require(Scope.PERSONAL_DATA)
+    if context.key and not arguments.get("dry_run"):
+        return _run_once(operation, context, request, arguments)
+    return operation.function(context, **arguments)
+
+
+def check_key(key: str) -> None:
+    """Refuse an idempotency key that an HTTP header cannot carry unchanged."""
+    if len(key) > MAX_ID_LENGTH or not (key.isascii() and key.isprintable()) or key != key.strip():
+        rule = f"at most {MAX_ID_LENGTH} printable ASCII characters, without leading or trailing spaces"
+        raise CommandRefused(f"an idempotency key must have {rule}", field="key")
+
+
+def _run_once(operation: Operation, context: Context, request: Request, arguments: Mapping[str, Any]) -> object:
+    store, fingerprint = context.backend.idempotency_keys(), _fingerprint(context, request.body)
+    key = sha256(json.encode([context.actor, operation.name, request.parameters, context.key])).digest()
+    first_fingerprint, first_result = store.claim(key, fingerprint)
+    if first_fingerprint != fingerprint:
+        raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
+    if first_result is not None:
+        result = json.decode(first_result, type=operation.result_type)
+        return structs.replace(result, status=Status.DUPLICATE) if _has_status(result, Status.APPLIED) else result
+    try:
+        result = operation.function(context, **arguments)
+    except CommandRefused:
+        store.release(key)
+        raise
+    # The intake recognizes a repeated order itself. A duplicate must not hide the result of a concurrent first request.
+    if operation.scope is not Scope.SUBMIT and not _has_status(result, Status.DUPLICATE):
+        store.complete(key, fingerprint, json.encode(result))
+    return result
+
+
+def _has_status(result: object, status: Status) -> bool:
+    return isinstance(result, CommandResponse) and result.status is status
+
+
+def _fingerprint(context: Context, body: bytes) -> bytes:
+    """Hash a body regardless of spacing and field order. The hash is keyed, because a body can hold personal data."""
+    with suppress(orjson.JSONDecodeError, orjson.JSONEncodeError):
+        body = orjson.dumps(orjson.loads(body), option=orjson.OPT_SORT_KEYS)
+    return context.backend.keys().lookup(CustomerIdentity(message=f"{context.key} {sha256(body).hexdigest()}"))

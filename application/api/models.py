@@ -1,0 +1,150 @@
+"""The results that `Client` and the HTTP API return.
+
+IDs are as the shop wrote them, and amounts are in minor units. A new field needs a default, so that a client can read
+the responses of an older server. Statuses are strings, so that it can read those of a newer one.
+"""
+
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Generic, TypeVar
+
+from orderwright.domain.values import Address, Units
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Page(Generic[T]):
+    """One page of a list."""
+
+    items: tuple[T, ...]
+    next_cursor: str | None
+    """Pass it as `cursor`, with the same filters, to get the next page. Only None means that the list has ended."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderLine:
+    """An order line, with the number of its units that are shipped, cancelled or backordered."""
+
+    number: int
+    """The position in the order, from 1. Commands refer to lines by this number."""
+    line_id: str | None
+    """The shop's own ID of the line."""
+    sku: str
+    name: str
+    quantity: int
+    amount: int
+    """The price of all units, as submitted."""
+    shipped: int
+    cancelled: int
+    backordered: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Parcel:
+    """The units of an order that one warehouse ships together."""
+
+    order_id: str
+    number: int
+    status: str
+    """`planned`, `labelled`, `picking`, `ready_for_pickup`, `shipped`, `delivered`, `lost`, `returned` or `cancelled`."""
+    warehouse: str
+    lines: tuple[Units, ...]
+    carrier: str | None
+    tracking: str | None
+    tracking_url: str | None
+    shipped_at: datetime | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class Customer:
+    """The personal data of an order. Its `repr` shows no fields, which keeps them out of logs."""
+
+    customer_id: str | None
+    email: str | None
+    phone: str | None
+    ship_to: Address | None
+    bill_to: Address | None
+    note: str
+    gift_message: str
+    line_texts: dict[int, str]
+    """Personalization, such as an engraving, by line number."""
+    fields: dict[str, str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Order:
+    """The current state of an order. Amounts are in minor units of `currency`."""
+
+    order_id: str
+    status: str
+    """The pipeline stage, as in `orderwright orders list`: for example `placed`, `held`, `cancelled` or `closed`."""
+    payment_status: str
+    """For example `none`, `authorized`, `paid`, `partially_refunded`, `refunded` or `voided`."""
+    fulfillment_status: str
+    """`unfulfilled`, `backordered`, `partial`, `fulfilled`, `delivered` or `cancelled`."""
+    outcome: str | None
+    """`delivered`, `partially_delivered`, `undelivered` or `cancelled`. None while the order is open."""
+    holds: tuple[str, ...]
+    cancel_reason: str | None
+    currency: str
+    total: int
+    shipping: int
+    captured: int
+    """What the payment provider has collected, before refunds. Includes a payment that the checkout captured."""
+    refunded: int
+    lines: tuple[OrderLine, ...]
+    parcels: tuple[Parcel, ...]
+    placed_at: datetime
+    updated_at: datetime
+    position: int
+    """The position of the order's latest event. Of two copies of an order, the one with the higher value is newer."""
+    customer: Customer | None = None
+    """None unless the caller asked for personal data and it has not been erased."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StockLevel:
+    """The stock of one SKU at one warehouse."""
+
+    warehouse: str
+    sku: str
+    on_hand: int
+    allocated: int
+    backordered: int
+    available: int
+    updated_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stock:
+    """The stock of one SKU. `available` is the sum over all warehouses."""
+
+    sku: str
+    available: int
+    warehouses: tuple[StockLevel, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLetter:
+    """A job or message that failed permanently. A job has an `order_id` and a `step`; a message has a `queue`."""
+
+    id: int
+    state: str
+    """`open`, `retried`, `discarded`, `edited`, `concluded` (resolved by an operator) or `obsolete`."""
+    order_id: str | None
+    step: str | None
+    queue: str | None
+    attempts: int
+    error: str
+    failed_at: datetime
+    body: str | None = field(default=None, repr=False)
+    """The message. None unless the caller asked for personal data."""
+
+
+@dataclass(frozen=True, slots=True)
+class Document:
+    """A file, such as a PDF. The HTTP API sends `content` as the response body."""
+
+    content: bytes = field(repr=False)
+    media_type: str

@@ -1,0 +1,104 @@
+"""Build the public model of an order from its events. This module does no I/O."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from orderwright.application.api.models import Customer, Order, OrderLine, Parcel
+from orderwright.application.commands.command import by_line
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.encryption import Decryptor
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.personal import Person
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.balance import balance
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.manual_responses import MANUAL
+from orderwright.domain.values import Units
+
+TrackingUrl = Callable[[str, str], str]
+"""Returns the link for a carrier and a tracking number, or an empty string."""
+
+_PARCEL_STATUSES = {"handed_over": "shipped", "sent_anyway": "shipped", "stood_down": "cancelled"}
+
+
+def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys: Decryptor | None = None) -> Order:
+    """Return the order after `events`. It includes personal data only if `keys` is given."""
+    summary = fold_order(events)
+    view = view_of(summary.order_id, events)
+    placed = require_placed(view)
+    person = keys.decrypt_person(placed.person) if keys else None
+    return Order(
+        order_id=decode_id(summary.order_id),
+        status=summary.stage,
+        payment_status=summary.payment,
+        fulfillment_status=summary.fulfillment,
+        outcome=summary.outcome,
+        holds=tuple(summary.holds),
+        cancel_reason=summary.cancel_reason,
+        currency=summary.currency,
+        total=summary.total,
+        shipping=placed.shipping.amount,
+        captured=balance(view).received,
+        refunded=summary.refunded,
+        lines=_lines(view),
+        parcels=tuple(_parcel(view, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
+        placed_at=summary.placed_at,
+        updated_at=summary.updated_at,
+        position=summary.position,
+        customer=_customer(person) if person else None,
+    )
+
+
+def _lines(view: OrderView) -> tuple[OrderLine, ...]:
+    shipped = by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)
+    cancelled = by_line(view.order.cancelled)
+    backordered = by_line(backorder.units for backorder in view.order.backorders)
+    return tuple(
+        OrderLine(
+            number=line.number,
+            line_id=line.line_id or None,
+            sku=decode_id(line.sku),
+            name=line.name,
+            quantity=line.quantity,
+            amount=line.amount - line.share,
+            shipped=shipped[line.number],
+            cancelled=cancelled[line.number],
+            backordered=backordered[line.number],
+        )
+        for line in require_placed(view).lines
+    )
+
+
+def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) -> Parcel:
+    parcel, status = view.fulfillments[row["number"]], _PARCEL_STATUSES.get(row["state"], row["state"])
+    if status == "picking" and row.get("ready_for_pickup"):
+        status = "ready_for_pickup"
+    tracking = (parcel.tracking or "") if parcel.is_numbered and status != "cancelled" else ""
+    carrier = "" if parcel.carrier == MANUAL else parcel.carrier
+    return Parcel(
+        order_id=decode_id(view.order_id),
+        number=row["number"],
+        status=status,
+        warehouse=row["warehouse"],
+        lines=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in parcel.units),
+        carrier=carrier or None,
+        tracking=tracking or None,
+        tracking_url=tracking_url(carrier, tracking) or None,
+        shipped_at=parcel.left_at,
+    )
+
+
+def _customer(person: Person) -> Customer:
+    return Customer(
+        customer_id=person.customer_id or None,
+        email=person.email or None,
+        phone=person.phone or None,
+        ship_to=person.ship_to if person.ship_to.street else None,
+        bill_to=person.bill_to,
+        note=person.note,
+        gift_message=person.gift_message,
+        line_texts=dict(person.line_texts),
+        fields=dict(person.fields),
+    )

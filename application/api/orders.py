@@ -1,0 +1,111 @@
+"""API operations that read orders and parcels. Read models select the orders; their content comes from the events."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING, Annotated, Literal
+
+from msgspec import Meta
+
+from orderwright.application.api.context import Context
+from orderwright.application.api.cursors import Cursor, Limit, Paginator
+from orderwright.application.api.models import Order, Page, Parcel
+from orderwright.application.api.operation import Id, Number, stored_id
+from orderwright.application.api.order_model import build_order
+from orderwright.application.commands.command import check_warehouse
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.application.projections.read_models import OrderFilter
+from orderwright.domain.errors import NotFound
+from orderwright.domain.id_encoding import decode_id
+
+if TYPE_CHECKING:
+    Stage = str
+    PaymentStatus = str
+    FulfillmentStatus = str
+else:
+    Stage, PaymentStatus, FulfillmentStatus = Literal[STAGES], Literal[PAYMENTS], Literal[FULFILLMENTS]
+
+CustomerId = Annotated[str, Meta(min_length=1, max_length=254, pattern=r"^[^\x00]+$")]
+Time = Annotated[datetime, Meta(tz=True)]
+
+
+def get_order(context: Context, *, order_id: Id, personal_data: bool = False) -> Order:
+    """Get an order. The result includes every change that was stored before the request."""
+    for order in _load(context, [stored_id(order_id, "order_id")], personal_data=personal_data).values():
+        return order
+    raise NotFound(f"there is no order {order_id}")
+
+
+def list_orders(  # noqa: PLR0913 - one argument per filter
+    context: Context,
+    *,
+    customer_id: CustomerId | None = None,
+    status: Stage | None = None,
+    payment_status: PaymentStatus | None = None,
+    fulfillment_status: FulfillmentStatus | None = None,
+    sku: Id | None = None,
+    placed_from: Time | None = None,
+    placed_before: Time | None = None,
+    personal_data: bool = False,
+    limit: Limit = 50,
+    cursor: Cursor | None = None,
+) -> Page[Order]:
+    """List orders, newest first. An order matches the filters once the projector has processed its events."""
+    criteria = OrderFilter(
+        # Format 1 stored the shop's customer ID instead of a pseudonym.
+        customers=[*context.backend.pseudonyms(customer_id), customer_id] if customer_id else None,
+        stage=status,
+        payment=payment_status,
+        fulfillment=fulfillment_status,
+        sku=sku and stored_id(sku, "sku"),
+        placed_from=placed_from,
+        placed_before=placed_before,
+    )
+    paginator = Paginator(limit, "orders", criteria)
+    before = paginator.start(cursor, Number)
+    return paginator.page(
+        context.backend.models.on_primary().page(criteria, limit=limit + 1, before=before),
+        lambda row: row.summary.placed_position,
+        lambda rows: _load(context, [row.summary.order_id for row in rows], personal_data=personal_data).values(),
+    )
+
+
+def get_parcel(context: Context, *, order_id: Id, number: Number) -> Parcel:
+    """Get one parcel of an order."""
+    for parcel in get_order(context, order_id=order_id).parcels:
+        if parcel.number == number:
+            return parcel
+    raise NotFound(f"order {order_id} has no parcel {number}")
+
+
+def list_parcels(
+    context: Context, *, warehouse: Id | None = None, limit: Limit = 50, cursor: Cursor | None = None
+) -> Page[Parcel]:
+    """List the parcels that wait to be picked, oldest first. Omits orders that are on hold or being cancelled."""
+
+    def still_waiting(rows: Sequence[tuple[str, int, int]]) -> Iterator[Parcel]:
+        orders = _load(context, [row[0] for row in rows], personal_data=False)
+        for order_id, number, _ in rows:
+            if (order := orders[order_id]).status not in {"held", "cancelling"}:
+                yield from (item for item in order.parcels if item.number == number and item.status == "picking")
+
+    if warehouse:
+        check_warehouse(warehouse)
+    paginator = Paginator(limit, "parcels", warehouse)
+    after = paginator.start(cursor, tuple[Number, Number]) or (0, 0)
+    rows = context.backend.models.on_primary().picking(warehouse=warehouse, after=after, limit=limit + 1)
+    return paginator.page(rows, lambda row: (row[2], row[1]), still_waiting)
+
+
+def _load(context: Context, ids: Sequence[str], *, personal_data: bool) -> dict[str, Order]:
+    """Return the existing orders by stored ID, in the sequence of `ids`."""
+    backend, keys = context.backend, None
+    events = defaultdict[str, list[RecordedEvent]](list)
+    for recorded in backend.store.read_orders(ids) if ids else ():
+        events[recorded.stream.partition("-")[2].partition("+")[0]].append(recorded)
+    if personal_data and events:
+        keys = backend.keys()
+        keys.fetch(history[0].event.person.owner for history in events.values())
+        backend.log_data_access(context.actor, [f"order {decode_id(name)}" for name in events])
+    return {name: build_order(events[name], backend.tracking_url, keys) for name in ids if name in events}

@@ -1,0 +1,39 @@
+"""API operations that read stock levels."""
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import msgspec
+
+from orderwright.application.api.context import Context
+from orderwright.application.api.cursors import Cursor, Limit, Paginator
+from orderwright.application.api.models import Page, Stock, StockLevel
+from orderwright.application.api.operation import Id, stored_id
+from orderwright.application.commands.command import check_warehouse
+from orderwright.application.projections.read_models import StockRow
+from orderwright.application.queries.stock import StockQuery
+from orderwright.domain.id_encoding import encode_id
+
+_SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
+
+
+def get_stock(context: Context, *, sku: Id) -> Stock:
+    """Get the stock of a SKU. An unknown SKU has no units available."""
+    levels = _levels(StockQuery(models=context.backend.models).levels(sku=stored_id(sku, "sku")))
+    return Stock(sku=sku, available=sum(level.available for level in levels), warehouses=levels)
+
+
+def list_stock(
+    context: Context, *, warehouse: Id | None = None, limit: Limit = 50, cursor: Cursor | None = None
+) -> Page[StockLevel]:
+    """List stock levels by warehouse and SKU."""
+    if warehouse:
+        check_warehouse(warehouse)
+    paginator = Paginator(limit, "stock", warehouse)
+    after = paginator.start(cursor, tuple[_SortKey, _SortKey])
+    rows = StockQuery(models=context.backend.models).levels(warehouse=warehouse, after=after, limit=limit + 1)
+    return paginator.page(rows, lambda row: (row.warehouse, encode_id(row.sku)), _levels)
+
+
+def _levels(rows: Sequence[StockRow]) -> tuple[StockLevel, ...]:
+    return msgspec.convert(rows, tuple[StockLevel, ...], from_attributes=True)

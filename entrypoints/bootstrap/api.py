@@ -1,0 +1,68 @@
+"""Build the dependencies of the API operations, and the store of API tokens."""
+
+from collections.abc import Callable
+from functools import partial
+from threading import RLock
+from typing import TypeVar
+
+from orderwright.application.api.context import Backend
+from orderwright.domain.personal import CustomerIdentity
+from orderwright.entrypoints.bootstrap.processes import intake
+from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.infrastructure.postgres.api_tokens import ApiTokens
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempotencyKeys
+from orderwright.infrastructure.postgres.web_users import WebUsers
+
+__all__ = ["ApiTokens", "api_backend", "api_tokens"]
+
+T = TypeVar("T")
+
+
+def api_backend(runtime: Runtime) -> Backend:
+    """Connect to the database and return a thread-safe backend that closes with the runtime."""
+    storage, lock = runtime.storage, RLock()
+    keys, database = _once(lock, storage.key_store), _once(lock, partial(_database, runtime))
+
+    def pseudonyms(customer_id: str) -> list[str]:
+        lookup = keys().lookup(CustomerIdentity(customer_id=customer_id))
+        return sorted(row.owner for row in storage.person_keys().of_person(lookup))
+
+    return Backend(
+        store=storage.store(),
+        models=storage.read_models(),
+        tracking_url=runtime.queries.tracking_url(),
+        open_feed=runtime.open_feed,
+        keys=keys,
+        pseudonyms=pseudonyms,
+        intake=_once(lock, partial(intake, runtime)),
+        handler=_once(lock, runtime.handler),
+        dead_letters=_once(lock, runtime.dead_letter_manager),
+        idempotency_keys=lambda: PostgresIdempotencyKeys(database()),
+        log_data_access=lambda actor, subjects: WebUsers(database()).log_data_access(actor, subjects),
+    )
+
+
+def api_tokens(runtime: Runtime) -> ApiTokens:
+    """Open the token store, which closes with the runtime."""
+    return ApiTokens(_database(runtime))
+
+
+def _database(runtime: Runtime) -> Database:
+    database = Database(runtime.storage.migrated_dsn(), application="orderwright api", size=2)
+    runtime.on_close(database.close)
+    return database
+
+
+def _once(lock: RLock, build: Callable[..., T]) -> Callable[..., T]:
+    """Cache a factory's results. Builds hold the lock, because the factories of `Runtime` are not thread-safe."""
+    built: dict[tuple[str, ...], T] = {}
+
+    def get(*arguments: str) -> T:
+        if arguments not in built:
+            with lock:
+                if arguments not in built:
+                    built[arguments] = build(*arguments)
+        return built[arguments]
+
+    return get

@@ -1,0 +1,56 @@
+"""`orderwright tokens`: manage the bearer tokens of the HTTP API."""
+
+import re
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.application.api.scopes import Scope
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.operator_identity import current_actor
+
+if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap import Runtime
+    from orderwright.entrypoints.bootstrap.api import ApiTokens
+
+app = group("tokens", "Manage the bearer tokens of the HTTP API.")
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="the token's name; its changes are recorded as api:NAME")]
+SCOPE_HELP = f"a permission; repeat for several: {', '.join(Scope)}"
+
+
+@command(app, "create")
+def create(
+    cli: Cli, name: Name, scopes: Annotated[list[Scope], typer.Option("--scope", metavar="SCOPE", help=SCOPE_HELP)]
+) -> None:
+    """Create a token and print it. It cannot be shown again."""
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", name):
+        raise Usage("NAME must consist of 1 to 64 letters, digits or . _ - and start with a letter or digit")
+    with cli.runtime() as runtime:
+        print(_tokens(runtime).create(name, scopes, actor=current_actor()))
+    cli.echo(f"created token {name}; store it now, because it cannot be shown again")
+
+
+@command(app, "list", data=True)
+def list_tokens(cli: Cli) -> None:
+    """List tokens with their scopes and last use."""
+    with cli.runtime() as runtime:
+        rows = [token._asdict() for token in _tokens(runtime).all()]
+    columns = ["name", "scopes", "created_at", "last_used_at", "revoked_at"]
+    cli.rows(rows, columns, empty="no tokens: create one with `orderwright tokens create NAME --scope read`")
+
+
+@command(app, "revoke")
+def revoke(cli: Cli, name: Name) -> None:
+    """Revoke a token. The API refuses its next request."""
+    with cli.runtime() as runtime:
+        _tokens(runtime).revoke(name, actor=current_actor())
+    cli.echo(f"revoked token {name}")
+
+
+def _tokens(runtime: "Runtime") -> "ApiTokens":
+    from orderwright.entrypoints.bootstrap.api import api_tokens
+
+    return api_tokens(runtime)

@@ -1,0 +1,346 @@
+"""Submit, read and change orders from a Python program, through PostgreSQL or the HTTP API."""
+
+import os
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+from math import inf
+from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
+
+from orderwright.application.api import events, orders, stock, submission
+from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
+from orderwright.application.api.dispatch import check_key
+from orderwright.application.api.models import Order, Page, Stock
+from orderwright.application.api.operation import Operation, Request
+from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.result import CommandResult
+from orderwright.application.feed.envelope import Envelope
+from orderwright.application.feed.reader import type_names
+from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.submission import Refusal
+from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
+from orderwright.domain.event import Event
+from orderwright.entrypoints.client.order_batches import order_batches
+from orderwright.entrypoints.client.order_producer import Document
+
+if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap import Runtime
+
+T = TypeVar("T")
+
+POLL_INTERVAL_S = 0.2
+
+_CONDITIONS: Mapping[str, Callable[[Order], bool]] = {
+    "accepted": lambda _: True,
+    "authorized": lambda order: order.payment_status not in {"none", "voided"},
+    "held": lambda order: bool(order.holds),
+    "shipped": lambda order: order.fulfillment_status in {"fulfilled", "delivered"},
+    "delivered": lambda order: order.fulfillment_status == "delivered",
+    "cancelled": lambda order: order.outcome == "cancelled",
+    "closed": lambda order: order.outcome is not None,
+}
+
+
+class Transport(Protocol):
+    """Runs API operations for one process. Constructing a transport opens no connection."""
+
+    def connect(self, timeout: float) -> None: ...
+
+    def call(self, operation: Operation, request: Request, key: str, timeout: float) -> object: ...
+
+    def close(self, timeout: float) -> None: ...
+
+
+class Client:
+    """A client for orders, stock and events. Create one with `connect` and share it between threads.
+
+    After a fork, the child process opens its own connections. Every method raises `Transient` after an outage or a
+    timeout, `CommandRefused` for an invalid argument, and `PermissionDenied` if the API token does not allow the call.
+    """
+
+    def __init__(self, create_transport: Callable[[], Transport], timeout: float) -> None:
+        if not 0 < timeout < inf:
+            raise Misconfigured(f"timeout must be a positive number of seconds, not {timeout!r}")
+        self._create_transport = create_transport
+        self._timeout = timeout
+        self._closed = False
+        # By process ID. A child keeps its parent's transport, because closing it would end the parent's sessions.
+        self._transports: dict[int, Transport] = {}
+        transport = self._transport()
+        try:
+            transport.connect(timeout)
+        except BaseException:
+            transport.close(0)
+            raise
+
+    @classmethod
+    def connect(
+        cls, url: str | None = None, *, token: str | None = None, timeout: float = 30.0, by: str = "program"
+    ) -> Self:
+        """Connect to an existing installation.
+
+        Args:
+            url: A `postgresql://` URL, or the `https://` or `http://` URL of the API. Defaults to the setting
+                `api_url`, or else to the database in the settings.
+            token: The API token. Defaults to the setting `api_token`.
+            timeout: The maximum duration of each call, in seconds.
+            by: The actor to record in events and the audit log. The HTTP API records the token's name instead.
+
+        Returns:
+            A client. Close it, or use it in a `with` statement.
+
+        Raises:
+            Misconfigured: The settings are invalid, or there is no database. The client never creates one.
+            Transient: The database is unreachable. The HTTP API is not contacted before the first call.
+        """
+        from orderwright.entrypoints.client.transport_selection import transport_factory
+
+        return cls(transport_factory(url, token, by), timeout)
+
+    @classmethod
+    def from_runtime(cls, runtime: "Runtime", *, timeout: float = 30.0, by: str = "program") -> Self:
+        """Use the connections of a runtime, which the caller closes. This method is for internal use."""
+        from orderwright.entrypoints.client.postgres_transport import PostgresTransport
+
+        return cls(lambda: PostgresTransport(runtime, by, owns_runtime=False), timeout)
+
+    def submit(self, order: Document) -> Accepted | AlreadyKnown:
+        """Submit an order and wait until it is stored. Submitting the same order again is always safe.
+
+        Args:
+            order: The order as a mapping, or as JSON text or bytes.
+
+        Returns:
+            `Accepted`, or `AlreadyKnown` for an identical repeat.
+
+        Raises:
+            Refusal: The order was rejected. Its `errors` attribute lists every problem.
+        """
+        [outcome] = self.submit_many([order])
+        if isinstance(outcome, Refused):
+            raise Refusal(outcome.errors, order_id=outcome.order_id)
+        return outcome
+
+    def submit_many(self, orders: Iterable[Document]) -> list[Outcome]:
+        """Submit orders in batches of up to 500. The timeout applies to each batch.
+
+        Args:
+            orders: The orders, each as a mapping, or as JSON text or bytes.
+
+        Returns:
+            One `Accepted`, `AlreadyKnown` or `Refused` per order, in input order.
+        """
+        outcomes: list[Outcome] = []
+        for batch in order_batches(orders):
+            documents = [item for item in batch if not isinstance(item, Refused)]
+            results = iter(self._call(submission.submit_orders, orders=documents).results if documents else ())
+            outcomes += [item if isinstance(item, Refused) else next(results).to_outcome() for item in batch]
+        return outcomes
+
+    def get_order(self, order_id: str, *, personal_data: bool = False) -> Order:
+        """Get an order with its lines, parcels and tracking numbers.
+
+        Args:
+            order_id: The shop's order ID.
+            personal_data: Include `customer`. The access is logged.
+
+        Returns:
+            The order, including every change that was stored before the call.
+
+        Raises:
+            NotFound: The order does not exist.
+        """
+        return self._call(orders.get_order, order_id=order_id, personal_data=personal_data)
+
+    def list_orders(  # noqa: PLR0913 - one argument per filter
+        self,
+        *,
+        customer_id: str | None = ...,  # type: ignore[assignment]
+        status: str | None = None,
+        payment_status: str | None = None,
+        fulfillment_status: str | None = None,
+        sku: str | None = None,
+        placed_from: datetime | None = None,
+        placed_before: datetime | None = None,
+        personal_data: bool = False,
+        limit: int = 50,
+        cursor: str | None = None,
+    ) -> Page[Order]:
+        """List orders, newest first. An order matches the filters once the projector has processed its events.
+
+        Args:
+            customer_id: The shop's customer ID. None is refused, so that a guest never gets everyone's orders.
+            status: A value of `Order.status`.
+            payment_status: A value of `Order.payment_status`.
+            fulfillment_status: A value of `Order.fulfillment_status`.
+            sku: A SKU that the order contains.
+            placed_from: The earliest time of placement, with a time zone.
+            placed_before: The exclusive end of that period.
+            personal_data: Include `customer`. The access is logged.
+            limit: The page size, up to 200.
+            cursor: The `next_cursor` of the previous page.
+
+        Returns:
+            One page of orders.
+        """
+        if customer_id is None:
+            raise CommandRefused("must not be None; omit it to list the orders of all customers", field="customer_id")
+        return self._call(
+            orders.list_orders,
+            customer_id=None if cast("object", customer_id) is ... else customer_id,
+            status=status,
+            payment_status=payment_status,
+            fulfillment_status=fulfillment_status,
+            sku=sku,
+            placed_from=placed_from,
+            placed_before=placed_before,
+            personal_data=personal_data,
+            limit=limit,
+            cursor=cursor,
+        )
+
+    def get_stock(self, sku: str) -> Stock:
+        """Get the stock of a SKU, as of the last event that the projector processed.
+
+        Args:
+            sku: The product's SKU.
+
+        Returns:
+            The available units, in total and by warehouse. An unknown SKU has none.
+        """
+        return self._call(stock.get_stock, sku=sku)
+
+    def wait_for(
+        self, order_id: str, until: str | Callable[[Order], object] = "closed", *, timeout: float | None = None
+    ) -> Order:
+        """Poll an order until it meets a condition. Keeps waiting during an outage or if the order does not exist yet.
+
+        Args:
+            order_id: The shop's order ID.
+            until: `accepted`, `authorized`, `held`, `shipped`, `delivered`, `cancelled` or `closed`, or a function of
+                the order. `shipped` and `delivered` refer to all units that are not cancelled.
+            timeout: How many seconds to wait. Defaults to the client's timeout.
+
+        Returns:
+            The order.
+
+        Raises:
+            CommandRefused: The order closed without meeting the named condition.
+            TimeoutError: The timeout expired.
+        """
+        is_met = _CONDITIONS.get(until) if isinstance(until, str) else until
+        if is_met is None:
+            raise CommandRefused(f"must be a function or one of {', '.join(_CONDITIONS)}", field="until")
+        deadline = time.monotonic() + (self._timeout if timeout is None else timeout)
+        while True:
+            try:
+                limit = min(self._timeout, max(1.0, deadline - time.monotonic()))
+                order = cast("Order", self._send("get_order", {"order_id": order_id}, "", limit))
+            except (NotFound, Transient) as error:
+                state = str(error)
+            else:
+                if is_met(order):
+                    return order
+                if order.outcome and isinstance(until, str):
+                    raise CommandRefused(f"order {order_id} closed as {order.outcome}, so it will not be {until}")
+                state = f"its status is {order.status}"
+            if (remaining := deadline - time.monotonic()) <= 0:
+                raise TimeoutError(f"timed out waiting for order {order_id}: {state}")
+            time.sleep(min(POLL_INTERVAL_S, remaining))
+
+    def events(
+        self,
+        *,
+        after: int = 0,
+        types: Iterable[type[Event] | str] = (),
+        order_id: str | None = None,
+        follow: bool = False,
+    ) -> Iterator[Envelope[Any]]:
+        """Read events in order, without skipping any.
+
+        Args:
+            after: The `position` of the last event that the program has handled.
+            types: Classes from `orderwright.events`, or their names. Defaults to all types.
+            order_id: Read only the events of this order.
+            follow: Wait for new events until the client is closed.
+
+        Returns:
+            An iterator of envelopes. Without `follow`, it ends once it has read the events stored at its start.
+        """
+        names = sorted(type_names([types] if isinstance(types, str) else types))
+        end, advanced_at = inf, time.monotonic()
+        while after < end and not (follow and self._closed):
+            page = self._call(events.list_events, after=after, types=names, order_id=order_id)
+            yield from (item.to_envelope() for item in page.items)
+            end = inf if follow else min(end, page.head)
+            if page.position > after:
+                after, advanced_at = page.position, time.monotonic()
+            elif after < end:
+                if not follow and time.monotonic() > advanced_at + self._timeout:
+                    raise StoreUnavailable(f"an open transaction is blocking the events after position {after}")
+                time.sleep(POLL_INTERVAL_S)
+
+    def execute(self, command: Command, *, key: str = "", dry_run: bool = False) -> CommandResult:
+        """Run a command, such as `CancelOrder` or `RefundOrder`.
+
+        Args:
+            command: A command from `orderwright.commands`.
+            key: An idempotency key of up to 64 ASCII characters. With a key, retrying after any error is safe.
+            dry_run: Compute the result without writing anything.
+
+        Returns:
+            The command's status and effect. For 24 hours, a `duplicate` has the effect of the first call.
+
+        Raises:
+            NotFound: The order does not exist.
+            KeyConflict: `key` was already used for a different request.
+            CommandRefused: A business rule forbids the command.
+        """
+        arguments = {**command_arguments(command), "dry_run": dry_run}
+        response = self._send(operation_name(type(command)), arguments, key, self._timeout)
+        return cast("CommandResponse", response).to_result()
+
+    def call(self, operation: str, /, *, key: str = "", **arguments: object) -> Any:  # noqa: ANN401
+        """Call an operation that has no method of its own, such as `list_parcels` or `retry_dead_letter`.
+
+        Args:
+            operation: The operation's name in the HTTP API reference.
+            key: An idempotency key, for an operation that changes data.
+            arguments: The operation's path parameters, query parameters and body fields.
+
+        Returns:
+            The operation's result, such as a `Page` of `Parcel` objects.
+        """
+        return self._send(operation, arguments, key, self._timeout)
+
+    def close(self) -> None:
+        """Close the connections that this process opened."""
+        self._closed = True
+        with suppress(KeyError):
+            self._transports.pop(os.getpid()).close(self._timeout)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _call(self, function: Callable[..., T], **arguments: object) -> T:
+        return cast("T", self._send(function.__name__, arguments, "", self._timeout))
+
+    def _send(self, name: str, arguments: Mapping[str, object], key: str, timeout: float) -> object:
+        if name not in OPERATIONS:
+            raise CommandRefused(f"there is no operation {name!r}; use one of {', '.join(OPERATIONS)}")
+        operation = OPERATIONS[name]
+        key = str(key or "") if operation.method == "POST" else ""
+        check_key(key)
+        return self._transport().call(operation, operation.encode(arguments), key, timeout)
+
+    def _transport(self) -> Transport:
+        """Return this process's transport. It uses no lock, because a fork could copy a lock while it is held."""
+        if self._closed:
+            raise Misconfigured("the client is closed; create another with Client.connect()")
+        pid = os.getpid()
+        return self._transports.get(pid) or self._transports.setdefault(pid, self._create_transport())

@@ -1,0 +1,83 @@
+"""The `Client` transport that calls the HTTP API."""
+
+import time
+from urllib.parse import urlencode
+
+import msgspec
+import urllib3
+from urllib3.exceptions import ConnectTimeoutError, HTTPError
+
+from orderwright.application.api.models import Document
+from orderwright.application.api.operation import BASE_PATH, Operation, Request
+from orderwright.application.api.problems import Problem, to_error
+from orderwright.application.api.submission import MAX_REQUEST_BYTES
+from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable
+from orderwright.domain.id_encoding import encode_id
+
+MAX_IDLE_CONNECTIONS = 16
+
+
+class HttpTransport:
+    """Reuses connections and follows no redirects. It repeats a request only after status 429, which has no effect."""
+
+    def __init__(self, url: str, token: str) -> None:
+        if not (token and token.isascii() and token.isprintable()):
+            raise Misconfigured("the HTTP API needs a token: pass token=..., from `orderwright tokens create`")
+        try:
+            self._prefix = (urllib3.util.parse_url(url).path or "").rstrip("/").removesuffix(BASE_PATH) + BASE_PATH
+            self._pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)
+        except HTTPError:
+            raise Misconfigured("the API URL is invalid; write it like https://orders.example.com") from None
+        self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+
+    def connect(self, timeout: float) -> None:
+        """Do nothing. The first call opens a connection."""
+
+    def call(self, operation: Operation, request: Request, key: str, timeout: float) -> object:
+        if len(request.body) > MAX_REQUEST_BYTES:
+            raise CommandRefused(f"the request is larger than {MAX_REQUEST_BYTES:,} bytes; split it into smaller ones")
+        deadline = time.monotonic() + timeout
+        while (response := self._send(operation, request, key, deadline)).status == 429:
+            header = response.headers.get("Retry-After", "")
+            delay = max(1, int(header)) if header.isdecimal() else 1
+            if time.monotonic() + delay >= deadline:
+                raise RateLimited("the API token has reached its rate limit; try again later", retry_after_s=delay)
+            time.sleep(delay)
+        return self._result(operation, response)
+
+    def close(self, timeout: float) -> None:
+        self._pool.close()
+
+    def _send(self, operation: Operation, request: Request, key: str, deadline: float) -> urllib3.BaseHTTPResponse:
+        parameters = dict(request.parameters)
+        path = operation.path.format_map({name: encode_id(parameters.pop(name)) for name in operation.path_names})
+        try:
+            return self._pool.urlopen(
+                operation.method,
+                f"{self._prefix}{path}?{urlencode(parameters, doseq=True)}".removesuffix("?"),
+                body=request.body or None,
+                headers={**self._headers, "Idempotency-Key": key} if key else self._headers,
+                redirect=False,
+                timeout=urllib3.Timeout(total=max(0.001, deadline - time.monotonic())),
+            )
+        except ConnectTimeoutError as error:  # includes refused connections and unknown hosts
+            raise Unavailable(f"cannot connect to the API at {self._pool.host}:{self._pool.port}") from error
+        except HTTPError as error:
+            raise OutcomeUnknown(
+                f"{operation.name} got no response ({type(error).__name__}) and may still take effect; "
+                "retry with the same order ID or idempotency key"
+            ) from error
+
+    def _result(self, operation: Operation, response: urllib3.BaseHTTPResponse) -> object:
+        try:
+            if response.status >= 300:
+                raise to_error(msgspec.json.decode(response.data, type=Problem))
+            if operation.result_type is Document:
+                return Document(response.data, response.headers.get("Content-Type", ""))
+            return msgspec.json.decode(response.data, type=operation.result_type)
+        except msgspec.DecodeError:
+            detail = (
+                f"{self._pool.host} sent status {response.status} without a valid API response; "
+                "check that the URL leads to `orderwright web --serve api`"
+            )
+            raise to_error(Problem(title="", status=response.status, detail=detail)) from None

@@ -1,0 +1,46 @@
+"""Encode orders and group them into batches that fit in one API request."""
+
+from collections.abc import Iterable, Iterator, Mapping
+
+import msgspec
+from msgspec import Raw
+
+from orderwright.application.api.submission import MAX_BATCH_ORDERS
+from orderwright.application.intake.accept import Refused
+from orderwright.application.submission import MAX_BYTES, Refusal, encode_order, parse_order, unreadable
+from orderwright.application.submission.normalization import as_utf8
+from orderwright.entrypoints.client.order_producer import Document
+
+
+def order_batches(orders: Iterable[Document]) -> Iterator[list[Raw | Refused]]:
+    """Yield batches in input order. An order that is too large or is not JSON appears as `Refused`."""
+    batch: list[Raw | Refused] = []
+    size = 0
+    for item in map(_encode, orders):
+        length = len(item) if isinstance(item, Raw) else 0
+        if batch and (len(batch) == MAX_BATCH_ORDERS or size + length > MAX_BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(item)
+        size += length
+    if batch:
+        yield batch
+
+
+def _encode(order: Document) -> Raw | Refused:
+    try:
+        if isinstance(order, Mapping):
+            return _embeddable(encode_order(order))
+        return _embeddable(as_utf8(order.encode(errors="surrogatepass") if isinstance(order, str) else bytes(order)))
+    except Refusal as refusal:
+        return Refused(order_id=refusal.order_id, errors=refusal.errors)
+
+
+def _embeddable(document: bytes) -> Raw:
+    try:
+        if len(document) <= MAX_BYTES:
+            return msgspec.json.decode(document, type=Raw)
+    except (msgspec.DecodeError, RecursionError):
+        pass
+    parse_order(document)  # raises a more specific error
+    raise unreadable("is not a JSON document")

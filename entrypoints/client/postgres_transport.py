@@ -1,0 +1,74 @@
+"""The `Client` transport that runs API operations in the caller's process, directly on the database."""
+
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextvars import copy_context
+from threading import Lock, Thread
+from typing import TypeVar
+
+from orderwright.application.api.context import Backend, Context
+from orderwright.application.api.dispatch import dispatch
+from orderwright.application.api.operation import Operation, Request
+from orderwright.application.api.scopes import Scope
+from orderwright.domain.errors import OutcomeUnknown
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.api import api_backend
+
+T = TypeVar("T")
+
+THREADS = 8
+
+
+class PostgresTransport:
+    """Runs each call in a thread pool, so that one timeout covers connecting, locks, statements and the broker.
+
+    The caller has every scope. The privileges of the database login limit what it can do.
+    """
+
+    def __init__(self, runtime: Runtime, actor: str, *, owns_runtime: bool = True) -> None:
+        self._runtime = runtime
+        self._actor = actor
+        self._owns_runtime = owns_runtime
+        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="orderwright-client")
+        self._lock = Lock()
+        self._backend: Backend | None = None
+
+    def connect(self, timeout: float) -> None:
+        self._run(self._connected_backend, "connect", timeout)
+
+    def call(self, operation: Operation, request: Request, key: str, timeout: float) -> object:
+        def run() -> object:
+            context = Context(backend=self._connected_backend(), actor=self._actor, scopes=frozenset(Scope), key=key)
+            return dispatch(operation, context, request)
+
+        return self._run(run, operation.name, timeout)
+
+    def close(self, timeout: float) -> None:
+        def finish() -> None:
+            self._threads.shutdown()
+            if self._owns_runtime:
+                self._runtime.close()
+
+        closing = Thread(target=finish, name="orderwright-client-close")
+        try:
+            closing.start()
+        except RuntimeError:  # Python 3.12 starts no threads in an `atexit` handler
+            finish()
+        else:
+            closing.join(timeout)
+
+    def _connected_backend(self) -> Backend:
+        with self._lock:
+            if self._backend is None:
+                self._backend = api_backend(self._runtime)
+            return self._backend
+
+    def _run(self, function: Callable[[], T], name: str, timeout: float) -> T:
+        future: Future[T] = self._threads.submit(copy_context().run, function)
+        if not wait([future], timeout).done:
+            future.cancel()
+            raise OutcomeUnknown(
+                f"{name} did not finish within {timeout:g} s and may still take effect; "
+                "retry with the same order ID or idempotency key"
+            )
+        return future.result()

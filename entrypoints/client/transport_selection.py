@@ -1,0 +1,51 @@
+"""Choose the transport of a `Client` from its URL and the settings."""
+
+import logging
+from typing import TYPE_CHECKING
+
+from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.domain.errors import Misconfigured
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from orderwright.entrypoints.client.http_transport import HttpTransport
+    from orderwright.entrypoints.client.postgres_transport import PostgresTransport
+
+log = logging.getLogger("orderwright")
+
+
+def transport_factory(
+    url: str | None, token: str | None, actor: str
+) -> "Callable[[], HttpTransport | PostgresTransport]":
+    """Return a function that creates the transport. With an API URL and a token, the settings are not read."""
+    is_http = url is not None and url.lower().startswith(("https://", "http://"))
+    if url and is_http and token is not None:
+        return _http(url, token)
+    settings, _ = load({"database_url": None if is_http else url or None}, warn=log.warning)
+    if is_http or (not url and settings.api_url):
+        configured = settings.api_token.get_secret_value() if settings.api_token else ""
+        return _http(url or settings.api_url, token or configured)
+    if token:
+        raise Misconfigured("a token applies only to the HTTP API; pass the API's https:// URL as well")
+    return _postgres(settings, actor)
+
+
+def _http(url: str, token: str) -> "Callable[[], HttpTransport]":
+    from orderwright.entrypoints.client.http_transport import HttpTransport
+
+    return lambda: HttpTransport(url, token.strip())
+
+
+def _postgres(settings: Settings, actor: str) -> "Callable[[], PostgresTransport]":
+    from orderwright.entrypoints.bootstrap import Runtime
+    from orderwright.entrypoints.client.postgres_transport import PostgresTransport
+
+    # The program may change its working directory before it forks.
+    settings = settings.model_copy(update={"data_dir": settings.data_dir.absolute()})
+    if not settings.database_url and not (settings.data_dir / "postgres").exists():
+        raise Misconfigured(
+            f"there is no database in {settings.data_dir}: pass a URL to Client.connect(), set DATABASE_URL or "
+            "ORDERWRIGHT_API_URL, or run `orderwright dev` to create a local database"
+        )
+    return lambda: PostgresTransport(Runtime(settings), actor)

@@ -1,0 +1,114 @@
+"""The WSGI application of the HTTP API: routing, bearer authentication, rate limits and error responses."""
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+from urllib.parse import unquote_to_bytes, urlsplit
+
+import msgspec
+import structlog
+from werkzeug import exceptions
+from werkzeug.datastructures import WWWAuthenticate
+from werkzeug.routing import Map, Rule
+from werkzeug.wrappers import Request as HttpRequest
+from werkzeug.wrappers import Response
+
+from orderwright.application.api import problems
+from orderwright.application.api.context import Context
+from orderwright.application.api.dispatch import dispatch
+from orderwright.application.api.models import Document
+from orderwright.application.api.operation import BASE_PATH, Operation, Request
+from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.submission import SubmitResult
+from orderwright.domain.id_encoding import encode_id
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.api import api_backend, api_tokens
+from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
+from orderwright.entrypoints.web.api.rate_limit import RateLimit
+
+if TYPE_CHECKING:
+    from wsgiref.types import StartResponse, WSGIEnvironment
+
+log = structlog.get_logger()
+
+_HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
+_INTERNAL_ERROR = "the request failed and may have taken effect; see the log of `orderwright web`"
+
+
+class ApiApplication:
+    """Serves `BASE_PATH`. Raises `Misconfigured` at startup if the installation cannot accept orders."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self._backend = api_backend(runtime)
+        self._backend.intake("api")  # checks the master key, the payment settings and durability
+        self._tokens = api_tokens(runtime)
+        self._rate_limit = RateLimit(runtime.settings.api_rate_limit)
+        self._openapi = msgspec.json.encode(openapi_document())
+        rules = [
+            Rule(BASE_PATH + item.path.replace("{", "<").replace("}", ">"), endpoint=name, methods=[item.method])
+            for name, item in OPERATIONS.items()
+        ]
+        rules.append(Rule(f"{BASE_PATH}/openapi.json", endpoint="openapi", methods=["GET"]))
+        self._routes = Map(rules, merge_slashes=False).bind("")
+
+    def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+        try:
+            response = self._respond(HttpRequest(environ))
+        except exceptions.HTTPException as error:
+            problem = problems.http_problem(error.code or 500, error.description or "")
+            response = _problem_response(problem, dict(error.get_headers()))
+        except Exception as error:
+            if (known := problems.to_problem(error)) is None:
+                log.exception("an API request failed")
+            problem = known or problems.http_problem(500, _INTERNAL_ERROR)
+            response = _problem_response(problem, {"Retry-After": "1"} if problem.status == 503 else {})
+        response.headers.update(_HEADERS)
+        return response(environ, start_response)
+
+    def _respond(self, request: HttpRequest) -> Response:
+        # PATH_INFO is already decoded, so a slash in an order ID would look like a separator there.
+        name, segments = self._routes.match(urlsplit(request.environ["REQUEST_URI"]).path, request.method)
+        if name == "openapi":
+            return Response(self._openapi, content_type=JSON)
+        operation, context = OPERATIONS[name], self._authenticate(request)
+        if operation.method == "POST" and request.mimetype != JSON:
+            raise exceptions.UnsupportedMediaType(f"send a JSON body with the header Content-Type: {JSON}")
+        result = dispatch(operation, context, Request(_parameters(operation, request, segments), request.get_data()))
+        if isinstance(result, Document):
+            return Response(
+                result.content, content_type=result.media_type, headers={"Content-Disposition": "attachment"}
+            )
+        response = Response(msgspec.json.encode(result), content_type=JSON)
+        if isinstance(result, SubmitResult) and result.status == "accepted":
+            response.status_code = 201
+            response.location = f"{BASE_PATH}/orders/{encode_id(result.order_id or '')}"
+        return response
+
+    def _authenticate(self, request: HttpRequest) -> Context:
+        scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
+        token = self._tokens.authenticate(secret.strip()) if scheme.lower() == "bearer" else None
+        if token is None:
+            raise exceptions.Unauthorized(
+                "the API token is missing, invalid or revoked; send `Authorization: Bearer TOKEN` with a token from "
+                "`orderwright tokens create`",
+                www_authenticate=WWWAuthenticate("bearer", {"realm": "orderwright"}),
+            )
+        if not self._rate_limit.allow(token.name):
+            limit = f"{self._rate_limit.per_second} requests per second (setting api_rate_limit)"
+            raise exceptions.TooManyRequests(f"this token has exceeded {limit}; try again later", retry_after=1)
+        key = request.headers.get("Idempotency-Key", "") if request.method == "POST" else ""
+        return Context(backend=self._backend, actor=f"api:{token.name}", scopes=frozenset(token.scopes), key=key)
+
+
+def _parameters(operation: Operation, request: HttpRequest, segments: Mapping[str, str]) -> dict[str, Any]:
+    query = {
+        name: values if name in operation.list_names or len(values) > 1 else values[0]
+        for name, values in request.args.lists()
+    }
+    try:
+        return query | {name: unquote_to_bytes(text.encode("latin-1")).decode() for name, text in segments.items()}
+    except UnicodeError:
+        raise exceptions.BadRequest("an ID in the path must be percent-encoded UTF-8") from None
+
+
+def _problem_response(problem: problems.Problem, headers: Mapping[str, str]) -> Response:
+    return Response(msgspec.json.encode(problem), problem.status, headers, content_type=problems.MEDIA_TYPE)

@@ -1,0 +1,67 @@
+"""Creates, verifies and revokes the bearer tokens of the HTTP API.
+
+PostgreSQL stores only a token's SHA-256 hash. A token has 256 random bits, so it needs no slow password hash.
+"""
+
+import re
+import secrets
+from collections.abc import Iterable
+from datetime import datetime
+from hashlib import sha256
+from typing import NamedTuple
+
+from orderwright.domain.errors import CommandRefused, NotFound
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.queries import load
+
+_SQL = load("api_tokens")
+_SECRET = re.compile(r"ow_[0-9a-f]{64}")
+
+
+class ApiToken(NamedTuple):
+    """A token without its secret. `last_used_at` is updated at most once a minute."""
+
+    name: str
+    scopes: list[str]
+    created_at: datetime
+    last_used_at: datetime | None
+    revoked_at: datetime | None
+
+
+class ApiTokens:
+    """The token store. Thread-safe. Any method may raise `StoreUnavailable`."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def create(self, name: str, scopes: Iterable[str], *, actor: str) -> str:
+        """Create a token and return its secret. Raises `CommandRefused` if the name was ever used."""
+        secret = f"ow_{secrets.token_hex(32)}"
+        arguments = {"name": name, "sha256": _hash(secret), "scopes": sorted(set(map(str, scopes))), "actor": actor}
+        with self._database.connection() as connection:
+            if not connection.execute(_SQL["create"], arguments).rowcount:
+                raise CommandRefused(f"an active or revoked token is already named {name}; choose another name")
+        return secret
+
+    def revoke(self, name: str, *, actor: str) -> None:
+        """Revoke a token. Raises `NotFound`."""
+        with self._database.connection() as connection:
+            if not connection.execute(_SQL["revoke"], {"name": name, "actor": actor}).rowcount:
+                raise NotFound(f"there is no token {name}; see `orderwright tokens list`")
+
+    def all(self) -> list[ApiToken]:
+        """Return all tokens, sorted by name."""
+        with self._database.connection() as connection:
+            return [ApiToken(*row) for row in connection.execute(_SQL["all"])]
+
+    def authenticate(self, secret: str) -> ApiToken | None:
+        """Return the active token with this secret, if there is one, and record its use."""
+        if not _SECRET.fullmatch(secret):
+            return None
+        with self._database.connection() as connection:
+            row = connection.execute(_SQL["authenticate"], {"sha256": _hash(secret)}).fetchone()
+        return ApiToken(*row) if row else None
+
+
+def _hash(secret: str) -> bytes:
+    return sha256(secret.encode()).digest()

@@ -1,0 +1,27 @@
+"""Stores recent API requests by idempotency key in PostgreSQL."""
+
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.queries import load
+
+_SQL = load("idempotency_keys")
+
+
+class PostgresIdempotencyKeys:
+    """Implements `IdempotencyKeys`. Each claim also deletes expired keys. Thread-safe."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def claim(self, key: bytes, fingerprint: bytes) -> tuple[bytes, bytes | None]:
+        with self._database.connection() as connection:
+            connection.execute(_SQL["delete_expired"])
+            [(stored, result)] = connection.execute(_SQL["claim"], {"key": key, "fingerprint": fingerprint})
+        return stored, result
+
+    def complete(self, key: bytes, fingerprint: bytes, result: bytes) -> None:
+        with self._database.connection() as connection:
+            connection.execute(_SQL["complete"], {"key": key, "fingerprint": fingerprint, "result": result})
+
+    def release(self, key: bytes) -> None:
+        with self._database.connection() as connection:
+            connection.execute(_SQL["release"], {"key": key})

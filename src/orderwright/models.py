@@ -1,0 +1,5 @@
+"""The results that `Client` returns."""
+
+from orderwright.application.api.models import Customer, DeadLetter, Order, OrderLine, Page, Parcel, Stock, StockLevel
+
+__all__ = ["Customer", "DeadLetter", "Order", "OrderLine", "Page", "Parcel", "Stock", "StockLevel"]

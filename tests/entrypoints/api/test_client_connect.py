@@ -1,0 +1,39 @@
+"""How `Client.connect` chooses a transport, and how the client reports a wrong target."""
+
+import socket
+
+import pytest
+
+from orderwright import Client, Misconfigured, PermissionDenied
+from orderwright.domain.errors import Unavailable
+
+
+def test_the_client_never_creates_a_database(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(Misconfigured, match="there is no database"):
+        Client.connect()
+    assert not list(tmp_path.iterdir())
+
+
+def test_the_settings_can_select_the_http_api(api, monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_API_URL", f"{api.url}/api/v1/")
+    with pytest.raises(Misconfigured, match="needs a token"):
+        Client.connect()
+    monkeypatch.setenv("ORDERWRIGHT_API_TOKEN", api.token)
+    with Client.connect() as client:
+        assert client.list_orders().items == ()
+    with pytest.raises(Misconfigured, match="closed"):
+        client.list_orders()
+
+
+def test_a_wrong_url_or_token_does_not_look_like_a_missing_order(api):
+    with socket.socket() as not_listening:
+        not_listening.bind(("127.0.0.1", 0))
+        for url, token, error in [
+            (f"{api.url}/shop", api.token, Misconfigured),
+            (f"{api.url}/api/v2", api.token, Misconfigured),
+            (api.url, "wrong", PermissionDenied),
+            (f"http://127.0.0.1:{not_listening.getsockname()[1]}", api.token, Unavailable),
+        ]:
+            with Client.connect(url, token=token) as client, pytest.raises(error):
+                client.get_order("1")

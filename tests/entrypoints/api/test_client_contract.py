@@ -1,0 +1,206 @@
+"""The behavior of `Client`. Every test runs on the PostgreSQL transport and on the HTTP transport."""
+
+import json
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
+
+import psycopg
+import pytest
+
+from orderwright import (
+    Accepted,
+    AlreadyKnown,
+    CommandRefused,
+    NotFound,
+    OutcomeUnknown,
+    Refusal,
+    Refused,
+    commands,
+)
+from orderwright.application.submission import MAX_BYTES
+from orderwright.commands import KeyConflict, Money, Status
+from orderwright.domain import outside
+from orderwright.domain.errors import Poison
+from orderwright.domain.process import Policy
+from orderwright.events import HoldPlaced
+from tests.corpus import document
+from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
+from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.support.shop import drive
+
+FORKING_PROGRAM = """
+import json, os, sys
+from orderwright import Client
+
+target, order = json.loads(sys.argv[1])
+with Client.connect(**target) as client:
+    client.submit(order | {"order_id": "parent"})
+    if os.fork() == 0:
+        client.submit(order | {"order_id": "child"})
+        sys.exit()
+    assert os.wait()[1] == 0
+    assert client.get_order("child").status == "placed"
+"""
+
+
+def start(shop, *order_ids):
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place(*order_ids)
+    shop.worker()
+
+
+def test_an_order_with_any_id_is_readable_at_once_without_a_projector(client):
+    for order_id in ["#2026/7", "a/cancel", "..", "%2F", "a+b c?d", "/ö//", "null", "7"]:
+        order = document(order_id=order_id)
+        assert client.submit(order) == Accepted(order_id=order_id)
+        assert client.submit(json.dumps(order)) == AlreadyKnown(order_id=order_id)
+        assert client.execute(commands.HoldOrder(order_id)).applied
+        found = client.get_order(order_id)
+        assert (found.order_id, found.status, found.total) == (order_id, "held", order["total"])
+    with pytest.raises(NotFound, match="there is no order #1"):
+        client.get_order("#1")
+    with pytest.raises(NotFound):
+        client.execute(commands.CancelOrder("#1"))
+    with pytest.raises(CommandRefused, match="order_id: must be 1 to 64"):
+        client.get_order("")
+
+
+def test_each_order_of_a_batch_has_its_own_outcome(client):
+    largest = json.dumps(document(order_id="large"))[:-1].ljust(MAX_BYTES - 1) + "}"
+    order, changed = document(order_id="1"), document(order_id="1", note="changed")
+    outcomes = client.submit_many([order, b"{},{}", largest, order, changed, largest + " ", document(total=1)])
+    assert list(map(type, outcomes)) == [Accepted, Refused, Accepted, AlreadyKnown, Refused, Refused, Refused]
+    assert outcomes[4].is_known
+    with pytest.raises(Refusal) as refusal:
+        client.submit(document(order_id="2", total=1))
+    assert (refusal.value.order_id, refusal.value.errors[0].field) == ("2", "total")
+
+
+def test_personal_data_is_returned_only_on_request_and_logged(client, shop):
+    client.submit(document(order_id="1", customer_id="C-1"))
+    address = commands.Address(name="Test Customer", street="New Street 2", city="Oslo", country="NO")
+    client.execute(commands.ChangeAddress("1", address=address))
+    assert client.get_order("1").customer is None
+    order = client.get_order("1", personal_data=True)
+    assert (order.customer.customer_id, order.customer.ship_to) == ("C-1", address)
+    assert "Oslo" not in repr(order)
+    assert shop.store.sql("SELECT who FROM web_openings WHERE what = 'order 1'") == [("api:shop",)]
+
+
+def test_orders_are_listed_by_customer_in_pages(client, database):
+    client.submit_many(document(order_id=f"#{n}", customer_id=f"C-{n % 2}") for n in range(8))
+    catch_up(database)
+    first = client.list_orders(customer_id="C-1", limit=2)
+    last = client.list_orders(customer_id="C-1", limit=2, cursor=first.next_cursor)
+    assert [order.order_id for order in first.items + last.items] == ["#7", "#5", "#3", "#1"]
+    assert last.next_cursor is None
+    assert len(client.list_orders(status="placed", placed_from=datetime(2020, 1, 1, tzinfo=UTC)).items) == 8
+    assert client.list_orders(customer_id="null").items == client.list_orders(status="closed").items == ()
+    for name, value in [("cursor", first.next_cursor), ("customer_id", None), ("customer_id", ""), ("limit", 201)]:
+        with pytest.raises(CommandRefused, match=name):
+            client.list_orders(**{name: value})
+
+
+def test_stock_commands_change_the_stock_levels(client, database):
+    assert client.execute(commands.ReceiveDelivery("d1", [("MAIN", "Ö/1", 5), ("WEST", "Ö/1", 2)])).applied
+    assert client.execute(commands.ReceiveStock("MAIN", "Ö/1", 5, delivery="d1")).status is Status.DUPLICATE
+    result = client.execute(commands.AdjustStock("MAIN", "Ö/1", -1, reason="broken"), key="k")
+    assert result.effect.stock == (commands.StockChange("MAIN", "Ö/1", -1),)
+    catch_up(database)
+    assert (client.get_stock("Ö/1").available, client.get_stock("other").available) == (6, 0)
+    first = client.call("list_stock", limit=1)
+    assert first.items + client.call("list_stock", cursor=first.next_cursor).items == client.get_stock("Ö/1").warehouses
+
+
+def test_a_parcel_from_the_pick_list_ships_with_a_tracking_link(client, shop, database):
+    shop.policy = Policy(sender="person")
+    start(shop, "1", "2")
+    drive(shop, lambda: all("PickAccepted" in shop.event_types(name) for name in "12"), woken=True)
+    catch_up(database)
+    client.execute(commands.HoldOrder("2"))
+    assert client.call("list_parcels").items == (client.call("get_parcel", order_id="1", number=1),)
+    client.execute(commands.ShipParcel("1", carrier="UPS", tracking="1Z9"))
+    order = client.wait_for("1", "shipped")
+    assert [(p.status, p.tracking_url) for p in order.parcels] == [
+        ("shipped", "https://www.ups.com/track?tracknum=1Z9")
+    ]
+    assert [line.shipped for line in order.lines] == [line.quantity for line in order.lines]
+    assert client.execute(commands.CancelOrder("1", lines={1: 1})).status is Status.TOO_LATE
+
+
+def test_an_idempotency_key_refunds_once(client, shop):
+    start(shop, "1")
+    refund = commands.RefundOrder("1", amount=100)
+    with pytest.raises(CommandRefused):  # a refusal does not use up the key
+        client.execute(commands.RefundOrder("1", amount=5), key="k")
+    drive(shop, lambda: shop.closed("1"), woken=True)
+    order = client.get_order("1")
+    assert order.captured == order.total
+    preview = client.execute(refund, key="k", dry_run=True)
+    assert preview.effect.refunded == Money(amount=100, currency=order.currency)
+    with ThreadPoolExecutor(4) as threads:
+        results = list(threads.map(lambda _: client.execute(refund, key="k"), range(4)))
+    assert [result for result in results if result.applied] == [preview]
+    repeat = client.execute(refund, key="k")
+    assert (repeat.status, repeat.effect) == (Status.DUPLICATE, preview.effect)
+    with pytest.raises(KeyConflict):
+        client.execute(commands.RefundOrder("1", amount=100, note="another"), key="k")
+    shop.store.sql("UPDATE idempotency_keys SET expires_at = now() - interval '1 s'")
+    assert client.execute(refund, key="k") == commands.CommandResult(status=Status.DUPLICATE)
+    assert shop.event_types("1").count("RefundPromised") == 1
+
+
+def test_wait_for_and_events_follow_an_order_to_its_end(client, shop):
+    with pytest.raises(TimeoutError, match="timed out waiting for order 1"):
+        client.wait_for("1", timeout=0)
+    with ThreadPoolExecutor(1) as threads:
+        waiting = threads.submit(client.wait_for, "1", "delivered")
+        start(shop, "1")
+        drive(shop, lambda: shop.closed("1"), woken=True)
+        assert waiting.result().parcels[0].status == "delivered"
+    with pytest.raises(CommandRefused, match="closed as delivered"):
+        client.wait_for("1", "cancelled")
+    events = list(client.events(order_id="1"))
+    assert [event.type for event in events] == shop.event_types("1")
+    assert events[0].event.payment_token == "[redacted]"
+    assert list(client.events(after=events[2].position, order_id="1")) == events[3:]
+    holds = client.events(types=[HoldPlaced], follow=True)
+    for name in ["2", "3"]:
+        shop.place(name)
+        client.execute(commands.HoldOrder(name))
+        assert next(holds).order_id == name
+
+
+def test_dead_letter_actions_are_idempotent(client, shop):
+    create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "1")
+    [item] = client.call("list_dead_letters", order_id="1").items
+    arguments = {"dead_letter_id": item.id, "reason": "checked"}
+    for action, state in [("discard", "discarded"), ("restore", "open"), ("retry", "retried")]:
+        assert [client.call(f"{action}_dead_letter", key="k", **arguments).state for _ in range(2)] == [state, state]
+    with pytest.raises(CommandRefused, match="retried"):
+        client.call("retry_dead_letter", **arguments)
+    with pytest.raises(NotFound):
+        client.call("retry_dead_letter", dead_letter_id=99, reason="checked")
+    shop.world.faults[outside.CapturePayment] = [OutcomeUnknown("lost")] * 3
+    drive(shop, lambda: shop.event_types("1").count("StepFailed") >= 2 and client.call("list_dead_letters").items)
+    [item] = client.call("list_dead_letters").items
+    client.call("resolve_dead_letter", dead_letter_id=item.id, reason="checked", happened=True, reference="cap_1")
+    assert client.get_order("1").payment_status == "paid"
+
+
+def test_a_blocked_call_times_out_and_the_client_recovers(client, database, monkeypatch):
+    client.submit(document(order_id="1"))
+    with psycopg.connect(database) as blocker, monkeypatch.context() as patch:
+        blocker.execute("LOCK events")
+        patch.setattr(client, "_timeout", 0.1)  # too short for connecting on a busy machine
+        with pytest.raises(OutcomeUnknown):
+            client.get_order("1")
+    assert client.get_order("1").status == "placed"
+
+
+@pytest.mark.slow
+def test_a_forked_child_reconnects_without_disturbing_its_parent(target):
+    subprocess.run([sys.executable, "-c", FORKING_PROGRAM, json.dumps([target, document()])], check=True, timeout=100)
