@@ -14,7 +14,8 @@ from typing import Literal, Protocol
 
 from msgspec import Struct
 
-from orderwright.domain.personal import Person, Sealed
+from orderwright.domain.personal import Person, Sealed, require_decrypted
+from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs
 from orderwright.domain.values import Money, Units
 
 
@@ -171,22 +172,65 @@ class PaymentStates(Struct, frozen=True, kw_only=True):
 
 
 class BuyLabel(Struct, frozen=True, kw_only=True):
-    """Request to buy a shipping label for a parcel of `units` items."""
+    """Request to buy a shipping label for a parcel of `units` items.
+
+    `service` is the order's shipping method. `weight_g` includes the packaging. It is 0 if unknown, and `ship_from` and
+    `size_cm` are None. For a return label, `person` is still the customer and `ship_from` the warehouse.
+    """
 
     key: str
     fulfillment_id: str
     warehouse: str
     person: Sealed | Person
     units: int
+    service: str = "standard"
+    items: tuple[ParcelItem, ...] = ()
+    weight_g: int = 0
+    size_cm: Size | None = None
+    ship_from: ShipFrom | None = None
+    is_return: bool = False
+
+    def needs_customs(self) -> bool:
+        """Return whether the parcel crosses a customs border. False if the sender is unknown."""
+        ship_to = require_decrypted(self.person).ship_to
+        return self.ship_from is not None and needs_customs(self.ship_from.address, ship_to)
+
+    def missing_data(self) -> "Refused | None":
+        """Return a rejection that names a missing sender, weight or customs data, for carriers that require them."""
+        missing = [] if self.ship_from else [f"the address of warehouse {self.warehouse}"]
+        if not self.weight_g:
+            missing.append("the weight")
+        declared = self.items if self.needs_customs() else ()
+        for name, items in (
+            ("HS code", [item for item in declared if not item.hs_code]),
+            ("country of origin", [item for item in declared if not item.origin_country]),
+            ("customs value", [item for item in declared if not item.value.amount]),
+        ):
+            if items:
+                lines = ", ".join(f"line {item.line} ({item.sku})" for item in items[:5])
+                missing.append(f"the {name} of {lines}" + (f" and {len(items) - 5} more" if items[5:] else ""))
+        return Refused(code=MISSING_DATA + "; ".join(missing)) if missing else None
+
+
+MISSING_DATA = "missing_data: "
+"""Prefix of a label rejection code. The rest names the data that an operator must supply."""
+LABEL_UNAVAILABLE = "label_unavailable: "
+"""Prefix of a label rejection code. The rest gives a reason other than missing data or the customer's address."""
 
 
 class LabelBought(Struct, frozen=True, kw_only=True):
-    """A purchased label. If `followed` is false, `tracking` is only an internal name and cannot be tracked."""
+    """A purchased label. If `followed` is false, `tracking` is only an internal name and cannot be tracked.
+
+    `voidable` means that people can void the label at the provider, so tracking starts before the parcel ships.
+    """
 
     tracking: str
     carrier: str
     cost: Money
     followed: bool = True
+    tracking_url: str = ""
+    document: LabelDocument | None = None
+    voidable: bool = False
 
 
 class RefundLabel(Struct, frozen=True, kw_only=True):
@@ -283,10 +327,14 @@ class TrackParcel(Struct, frozen=True, kw_only=True):
 
 
 class ParcelStatus(Struct, frozen=True, kw_only=True):
-    """A parcel's tracking status."""
+    """A parcel's tracking status. A label that the carrier has not scanned is "in_transit" unless it is "voided".
 
-    status: Literal["in_transit", "delivered", "lost", "returned"]
+    `poll_after` replaces the default polling interval.
+    """
+
+    status: Literal["in_transit", "delivered", "lost", "returned", "voided"]
     at: datetime
+    poll_after: timedelta | None = None
 
 
 class NotifyCustomer(Struct, frozen=True, kw_only=True):
@@ -397,6 +445,14 @@ class Carrier(Protocol):
 
     def inquire(self, request: ParcelRequest) -> ParcelAnswer | None:
         """Look up the result of an earlier request. Return None if the carrier has no record of it."""
+        ...
+
+
+class ReturnLabelCarrier(Protocol):
+    """An optional extension of `Carrier` that sells return labels."""
+
+    def buy_return_label(self, request: BuyLabel) -> LabelBought | Refused | Pending:
+        """Buy a label from the customer to the warehouse."""
         ...
 
 

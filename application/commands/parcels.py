@@ -12,10 +12,13 @@ from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
 from orderwright.domain.process.steps import picking
-from orderwright.domain.process.steps.context import Changes, on_fulfillment, parcel_stock
+from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_order, parcel_stock
+from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 ._/-]{0,62}[A-Za-z0-9])?", re.ASCII)
 PICKUP_PERIOD = timedelta(days=14)
@@ -261,3 +264,66 @@ class RecordDelivery(OrderCommand):
         if self.outcome is DeliveryOutcome.DELIVERED:
             return bool(earlier.find(fulfillments.Delivered, stream))
         return any(event.fate == self.outcome.value for event in earlier.find(fulfillments.Undelivered, stream))
+
+
+@dataclass(frozen=True, kw_only=True)
+class SetParcelDetails(_WarehouseReport):
+    """Enter the data for a parcel's shipping label, and release the hold that asks for it.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one.
+        weight_g: The weight in grams, including the packaging.
+        size_cm: The length, width and height in centimeters.
+        customs: The customs data of order lines.
+    """
+
+    operation = "parcel-details"
+    records = (fulfillments.ParcelDetailsSet,)
+
+    weight_g: int | None = None
+    size_cm: Size | None = None
+    customs: Sequence[CustomsEntry] = ()
+
+    def validate(self) -> dict[str, object]:
+        if self.weight_g is None and self.size_cm is None and not self.customs:
+            raise CommandRefused("enter a weight, a size or customs data")
+        if self.weight_g is not None and positive(self.weight_g, "weight_g") > 10**7:
+            raise CommandRefused(f"must be at most 10,000,000, not {self.weight_g}", field="weight_g")
+        size = None if self.size_cm is None else tuple(self.size_cm)
+        if size is not None and (len(size) != 3 or not all(type(n) in {int, float} and 0 < n <= 1000 for n in size)):
+            raise CommandRefused("must be three lengths above 0 and up to 1000", field="size_cm")
+        for entry in self.customs:
+            if not re.fullmatch(HS_CODE_PATTERN, entry.hs_code):
+                raise CommandRefused(f"an HS code has 6, 8 or 10 digits, unlike {entry.hs_code!r}", field="customs")
+            if entry.origin_country not in COUNTRIES:
+                raise CommandRefused(f"{entry.origin_country!r} is not a country code such as DE", field="customs")
+            positive(entry.line, "customs")
+            if type(entry.unit_value) is not int or not 0 <= entry.unit_value <= 10**12:
+                raise CommandRefused("a value must be a whole number of minor units up to 10^12", field="customs")
+        return {**super().validate(), "size_cm": size, "customs": tuple(self.customs)}
+
+    def stock_streams(self, _view: OrderView) -> set[str]:
+        return set()
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number, by, at = self._number(view), context.actor, context.now
+        details = fulfillments.SetDetails(
+            weight_g=self.weight_g or 0, size_cm=self.size_cm, customs=tuple(self.customs), by=by, at=at
+        )
+        changes = on_fulfillment(view, number, details)
+        others = [parcel for other, parcel in view.fulfillments.items() if other != number]
+        if not changes or any(parcel.voided and not (parcel.handed_over or parcel.stood_down) for parcel in others):
+            return changes  # replacing another parcel's voided label is a separate decision
+        return changes + on_order(view, ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=by, at=at))
+
+    def effect(self, change: Transition) -> Effect:
+        return Effect(parcel=self._number(change.before))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return any(
+            self.weight_g in {None, event.weight_g}
+            and self.size_cm in {None, event.size_cm}
+            and set(self.customs) <= set(event.customs)
+            for event in earlier.find(fulfillments.ParcelDetailsSet, self._stream(earlier.before))
+        )

@@ -7,6 +7,7 @@ from orderwright.application.conformance.common import authentication_check, ide
 from orderwright.application.conformance.runner import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain.errors import Poison, Transient, Unavailable
 from orderwright.domain.outside import (
+    NOT_OFFERED,
     BuyLabel,
     HandOverParcel,
     LabelBought,
@@ -14,13 +15,32 @@ from orderwright.domain.outside import (
     ParcelAccepted,
     ParcelStatus,
     RefundLabel,
+    Refused,
     TrackParcel,
 )
+from orderwright.domain.shipping import ParcelItem
+
+_FILE_SIGNATURES = {
+    "application/pdf": b"%PDF-",
+    "image/png": b"\x89PNG",
+    "image/svg+xml": b"<svg",
+    "application/zpl": b"^XA",
+}
 
 
 def _label_request(runner: CheckRunner) -> BuyLabel:
     parcel = f"{runner.new_order_id()}+1"
-    return BuyLabel(key=f"{parcel}:label:1", fulfillment_id=parcel, warehouse="MAIN", person=runner.person(), units=3)
+    item = ParcelItem(
+        line=1, sku=runner.sku, description="Test item", quantity=3, value=runner.money(3000), weight_g=450
+    )
+    return BuyLabel(
+        key=f"{parcel}:label:1",
+        fulfillment_id=parcel,
+        warehouse=runner.warehouse,
+        person=runner.person(),
+        units=3,
+        items=(item,),
+    )
 
 
 def _buy_label(runner: CheckRunner) -> str:
@@ -38,7 +58,20 @@ def _handover_request(runner: CheckRunner, tracking: str) -> HandOverParcel:
 
 
 def _check_purchase(runner: CheckRunner) -> None:
-    _buy_label(runner)
+    document = runner.expect(_label_request(runner), LabelBought).document
+    if document and _FILE_SIGNATURES[document.media_type] not in document.content[:1024]:
+        raise CheckFailed(f"a label file of type {document.media_type}", "a file in another format")
+
+
+def _check_return_label(runner: CheckRunner) -> None:
+    request = replace(_label_request(runner), is_return=True)
+    first = runner.send(request)
+    if first == Refused(code=NOT_OFFERED):
+        raise CheckSkipped("the carrier does not offer return labels")
+    if not isinstance(first, LabelBought):
+        raise CheckFailed("bought", first)
+    runner.expect_same(request, first)
+    runner.expect_known(request, first)
 
 
 def _check_unique_tracking(runner: CheckRunner) -> None:
@@ -98,6 +131,7 @@ CARRIER = (
     Check("Each parcel gets a unique tracking number", _check_unique_tracking),
     Check("Reusing an idempotency key for a different parcel is an error", _check_key_reuse),
     status_lookup_check(_label_request),
+    Check("A return label can be purchased, and the purchase is idempotent", _check_return_label),
     Check("An unused label can be refunded, and the refund is idempotent", _check_refund),
     Check("A parcel can be tracked after handover", _check_tracking),
     Check("A parcel is accepted only once, even with two idempotency keys", _check_duplicate_handover),

@@ -34,7 +34,7 @@ def describe(outcome: object) -> str:
         return f"{type(outcome).__name__}: {outcome}"
     if isinstance(outcome, str) or not isinstance(outcome, Struct):
         return str(outcome)
-    fields = {name: value for name, value in structs.asdict(outcome).items() if value not in ("", (), False)}
+    fields = {name: value for name, value in structs.asdict(outcome).items() if value not in ("", (), False, None)}
     result = RESULTS.get(type(outcome)) or fields.pop("status", type(outcome).__name__)
     return f"{result} ({', '.join(f'{name} {_format_value(value)}' for name, value in fields.items())})"
 

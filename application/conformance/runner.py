@@ -55,6 +55,8 @@ class CheckRunner:
         sku: A SKU that the warehouse has in stock.
         one_capture: Whether the settings allow only one capture per authorization.
         hands_over: Whether the settings make the pipeline hand parcels over to the carrier.
+        warehouse: The sender of labels.
+        ship_to: The address of the test customer.
         timeout_s: The maximum time to wait for a final response.
     """
 
@@ -67,6 +69,8 @@ class CheckRunner:
     email: str = ""
     one_capture: bool = False
     hands_over: bool = True
+    warehouse: str = "MAIN"
+    ship_to: Address = TEST_ADDRESS
     timeout_s: float = 30.0
     sleep: Callable[[float], object] = field(default=time.sleep)
 
@@ -78,7 +82,7 @@ class CheckRunner:
         return Money(amount=amount, currency=self.currency)
 
     def person(self) -> Person:
-        return Person(customer_id="check", email=self.email, ship_to=TEST_ADDRESS)
+        return Person(customer_id="check", email=self.email, ship_to=self.ship_to)
 
     def send(self, request: Request) -> Answer:
         """Send a request and return its final response. Raise `CheckFailed` if the service returns an error."""

@@ -22,6 +22,9 @@ class CustomerKey(Protocol):
     def encrypt_person(self, person: Person) -> Sealed:
         """Encrypt an order's personal data."""
 
+    def decrypt_bytes(self, ciphertext: bytes) -> bytes:
+        """Decrypt a file."""
+
     def digest(self, text: str) -> str:
         """Return a keyed hash, so that texts can be compared without being stored."""
 

@@ -28,6 +28,7 @@ CHECKS: Mapping[Kind, KindCheck] = {
     Kind.SHORTFALL: KindCheck("shortfalls"),
     Kind.DISPUTE: KindCheck("disputes"),
     Kind.UNDELIVERED: KindCheck("undelivered parcels"),
+    Kind.VOIDED_LABEL: KindCheck("voided labels"),
     Kind.HOLD: KindCheck("holds"),
     Kind.FAILED_EMAIL: KindCheck("failed email"),
 }

@@ -4,6 +4,7 @@ Precedence: flags > environment > `orderwright.toml` > defaults. An unknown key 
 valid name. A secret can be read from a file named by `ORDERWRIGHT_<NAME>_FILE`, or `<name>_file` in `orderwright.toml`.
 """
 
+import json
 import os
 import re
 import tomllib
@@ -17,6 +18,7 @@ from zoneinfo import ZoneInfo
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr, ValidationError
 
+from orderwright.application.settings.shipping_settings import Centimeters, Grams, ProductSettings, SenderSettings
 from orderwright.application.support.secret_files import FileText
 from orderwright.application.support.text_files import UnreadableTextError, read_text
 from orderwright.domain.countries import COUNTRIES
@@ -65,6 +67,7 @@ _EXPECTED_FORMATS = {
     "warehouse_service": "manual, an http(s):// URL or package.module:factory",
     "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
+    "hs_code": "6, 8 or 10 digits, such as 691200",
     "projections": "module:Class, such as shop.reports:DailyRevenue",
     "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
     "hold_rule": "module:function, such as shop.rules:hold_reason",
@@ -220,6 +223,15 @@ class Settings(BaseModel):
         "",
         description="shipping label provider: manual, https://... or package.module:factory; defaults to gateway_url",
     )
+    ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
+    products: dict[str, ProductSettings] = Field(
+        {}, description="weight_g, hs_code and origin_country for labels, by SKU; the SKU * gives the defaults"
+    )
+    packaging_weight_g: Grams = Field(0, description="weight that is added to the goods in each parcel")
+    parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(
+        None, description="default length, width and height of a parcel"
+    )
+    label_retention_days: Annotated[int, Field(ge=1, le=3650)] = Field(90, description="how long label files are kept")
     mail_service: Annotated[str, Field(pattern=rf"^(none|{_MAIL}|{_URL}|{_FACTORY})?$")] = Field(
         "",
         description="email provider: smtps://user@host, none, https://... or package.module:factory; defaults to "
@@ -462,10 +474,20 @@ def _parse_collections(layer: dict[str, Any], origin: str) -> None:
     for name in _LISTS:
         if isinstance(items := layer.get(name), str):
             layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
+    _parse_json_values(layer, origin)
     if isinstance(rules := layer.get("retries"), str):
         layer["retries"] = _parse_retries(rules)
     if isinstance(urls := layer.get("tracking_urls"), str):
         layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
+
+
+def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
+    for name in ("ship_from", "products", "parcel_size_cm"):
+        if isinstance(text := layer.get(name), str):
+            try:
+                layer[name] = json.loads(text)
+            except (ValueError, RecursionError):
+                raise Misconfigured(f"{name} ({origin}): must be JSON, or a table or array in {FILE}") from None
 
 
 def _likely_mistakes(settings: Settings, raw: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -474,6 +496,8 @@ def _likely_mistakes(settings: Settings, raw: Mapping[str, Any]) -> Iterator[tup
         for code in sorted(set(countries) - COUNTRIES):
             advice = {"UK": "write GB", "EL": "write GR", "EU": "list the countries"}.get(code, "correct or remove it")
             yield name, f"{code} is not an ISO 3166 country code, so it matches no order; {advice}"
+    for unknown in sorted(settings.ship_from.keys() - {warehouse.id for warehouse in settings.warehouses}):
+        yield "ship_from", f"{unknown} is not in `warehouses`, so its address is not used"
     if (limit := settings.risk_above) and "." in str(raw["risk_above"]):
         yield "risk_above", f"read as {limit} minor units (cents); write {limit * 100} for EUR or USD {limit}.00"
     for name in ("risk_above", "risk_countries", "risk_other_country"):

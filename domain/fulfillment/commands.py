@@ -5,6 +5,7 @@ from datetime import datetime
 from msgspec import Struct
 
 from orderwright.domain.fulfillment.events import Fate, Sender
+from orderwright.domain.shipping import CustomsEntry, Size
 from orderwright.domain.values import Money, Units
 
 
@@ -34,6 +35,24 @@ class RecordLabel(Struct, frozen=True, kw_only=True):
     cost: Money
     at: datetime
     followed: bool = True
+    tracking_url: str = ""
+    voidable: bool = False
+
+
+class RecordLabelVoided(Struct, frozen=True, kw_only=True):
+    """Record that the current label was voided at the provider."""
+
+    at: datetime
+
+
+class SetDetails(Struct, frozen=True, kw_only=True):
+    """Enter data for the next label. Values that are 0 or absent keep what was entered earlier."""
+
+    weight_g: int
+    size_cm: Size | None
+    customs: tuple[CustomsEntry, ...]
+    by: str
+    at: datetime
 
 
 class RecordLabelRefused(Struct, frozen=True, kw_only=True):
@@ -188,6 +207,8 @@ FulfillmentCommand = (
     | StartLabel
     | RecordLabel
     | RecordLabelRefused
+    | RecordLabelVoided
+    | SetDetails
     | PickCommand
     | StartHandOver
     | RecordHandOver

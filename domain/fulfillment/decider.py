@@ -21,6 +21,7 @@ from orderwright.domain.fulfillment.commands import (
     RecordLabel,
     RecordLabelRefund,
     RecordLabelRefused,
+    RecordLabelVoided,
     RecordNotDone,
     RecordPick,
     RecordStandDown,
@@ -28,6 +29,7 @@ from orderwright.domain.fulfillment.commands import (
     ReportReady,
     ReportShipped,
     ReportShortPick,
+    SetDetails,
     SplitOff,
     StandDown,
     StartHandOver,
@@ -52,6 +54,8 @@ from orderwright.domain.fulfillment.events import (
     LabelRefundFailed,
     LabelRefundStarted,
     LabelStarted,
+    LabelVoided,
+    ParcelDetailsSet,
     ShortPicked,
     StoodDown,
     Undelivered,
@@ -75,6 +79,11 @@ def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[Fu
             return _start(command, fulfillment)
         case RecordLabel() | RecordLabelRefused():
             return _record_label(command, fulfillment)
+        case RecordLabelVoided(at=at):
+            tracking = fulfillment.tracking
+            return [LabelVoided(tracking=tracking, at=at)] if tracking and not fulfillment.voided else []
+        case SetDetails():
+            return _set_details(command, fulfillment)
         case RecordHandOver() | RecordHandOverRefused():
             return _record_hand_over(command, fulfillment)
         case RecordDelivered() | RecordUndelivered():
@@ -131,10 +140,8 @@ def _start(
         return []
     fulfillment_id = fulfillment.created.fulfillment_id if fulfillment.created else ""
     if isinstance(command, StartLabelRefund):
-        address_changed = fulfillment.address != command.address and not fulfillment.handed_over
-        refund_due = fulfillment.useless_label() or (
-            address_changed and fulfillment.tracking and not fulfillment.label_refund
-        )
+        outdated = (fulfillment.address != command.address or fulfillment.voided) and not fulfillment.handed_over
+        refund_due = fulfillment.useless_label() or (outdated and fulfillment.tracking and not fulfillment.label_refund)
         ordinal = fulfillment.label_refunds + 1
         refund = LabelRefundStarted(key=f"{fulfillment_id}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)
         return [refund] if refund_due else []
@@ -160,6 +167,24 @@ def _record_label(command: RecordLabel | RecordLabelRefused, fulfillment: Fulfil
     if isinstance(command, RecordLabelRefused):
         return [LabelFailed(key=key, code=command.code, at=command.at)]
     return [LabelPurchased(key=key, **asdict(command))]
+
+
+def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    earlier = fulfillment.details
+    before = (earlier.weight_g, earlier.size_cm, earlier.customs) if earlier else (0, None, ())
+    weight_g, size_cm = command.weight_g or before[0], command.size_cm or before[1]
+    customs = tuple({entry.line: entry for entry in (*before[2], *command.customs)}.values())
+    if (weight_g, size_cm, customs) == before:
+        return []
+    if fulfillment.stood_down or fulfillment.handed_over:
+        raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
+    if fulfillment.open == "label":
+        raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
+    if fulfillment.tracking and not fulfillment.voided:
+        raise CommandRefused("the parcel already has a label; to replace it, void it at the provider first")
+    if unknown := {entry.line for entry in command.customs} - {units.line for units in fulfillment.units}:
+        raise CommandRefused(f"the parcel does not contain line {min(unknown)}", field="customs")
+    return [ParcelDetailsSet(weight_g=weight_g, size_cm=size_cm, customs=customs, by=command.by, at=command.at)]
 
 
 def _record_hand_over(

@@ -6,6 +6,7 @@ from typing import Literal
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_origin, format_time, format_units
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.shipping import CustomsEntry, Size
 from orderwright.domain.values import Money, Units
 
 COLLECTED = "collected"
@@ -52,9 +53,10 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     """A shipping label was purchased.
 
     If `followed` is false, staff buy the label manually and `tracking` is only an internal name for the parcel.
+    `voidable` means that people can void the label at the provider.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     key: str
     tracking: str
@@ -62,6 +64,8 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     cost: Money
     at: datetime
     followed: bool = True
+    tracking_url: str = ""
+    voidable: bool = False
 
     def summary(self) -> str:
         return f"{self.carrier} {self.tracking}, costs {format_money(self.cost)}" if self.followed else "manual label"
@@ -76,6 +80,33 @@ class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         return f"label rejected ({self.code})"
+
+
+class LabelVoided(TimelineEvent, frozen=True, kw_only=True):
+    """The shipping label was voided at the provider, not by Orderwright."""
+
+    tracking: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label {self.tracking} was voided at the provider"
+
+
+class ParcelDetailsSet(TimelineEvent, frozen=True, kw_only=True):
+    """An operator entered data for the parcel's next label. The event includes all values entered so far."""
+
+    weight_g: int
+    size_cm: Size | None
+    customs: tuple[CustomsEntry, ...]
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        parts = [f"{self.weight_g} g"] if self.weight_g else []
+        if self.size_cm:
+            parts.append(" x ".join(f"{side:g}" for side in self.size_cm) + " cm")
+        parts += [f"line {entry.line}: HS {entry.hs_code} from {entry.origin_country}" for entry in self.customs]
+        return ", ".join(parts)
 
 
 class PickStarted(TimelineEvent, frozen=True, kw_only=True):
@@ -325,6 +356,8 @@ FulfillmentEvent = (
     | LabelStarted
     | LabelPurchased
     | LabelFailed
+    | LabelVoided
+    | ParcelDetailsSet
     | PickStarted
     | PickAccepted
     | PickRefused

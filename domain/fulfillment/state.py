@@ -21,6 +21,8 @@ from orderwright.domain.fulfillment.events import (
     LabelRefundFailed,
     LabelRefundStarted,
     LabelStarted,
+    LabelVoided,
+    ParcelDetailsSet,
     PickAccepted,
     PickRefused,
     PickStarted,
@@ -51,6 +53,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `leaving`: the warehouse service could not cancel the pick.
     - `followed`: the configured carrier can track the parcel.
     - `is_numbered`: `tracking` is a real tracking number at `carrier`.
+    - `label_error`: the carrier's code if it rejected the latest label request.
+    - `voidable`, `voided`: the current label can be, or was, voided at the provider.
     - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
     """
 
@@ -63,6 +67,11 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     address: int = 0
     tracking: str | None = None
     carrier: str = ""
+    tracking_url: str = ""
+    details: ParcelDetailsSet | None = None
+    label_error: str = ""
+    voidable: bool = False
+    voided: bool = False
     picks: int = 0
     picking: bool = False
     picking_since: datetime | None = None
@@ -132,9 +141,23 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return replace(fulfillment, open="label", open_key=key, open_since=at, labels=ordinal, address=address)
         case LabelPurchased(tracking=tracking, carrier=carrier, followed=followed):
             return replace(
-                fulfillment, open=None, tracking=tracking, carrier=carrier, followed=followed, is_numbered=followed
+                fulfillment,
+                open=None,
+                tracking=tracking,
+                carrier=carrier,
+                followed=followed,
+                is_numbered=followed,
+                tracking_url=event.tracking_url,
+                voidable=event.voidable,
+                label_error="",
             )
-        case LabelFailed() | HandOverRefused() | PickRefused() | CallNotDone():
+        case LabelFailed(code=code):
+            return replace(fulfillment, open=None, label_error=code)
+        case LabelVoided():
+            return replace(fulfillment, voided=True)
+        case ParcelDetailsSet():
+            return replace(fulfillment, details=event)
+        case HandOverRefused() | PickRefused() | CallNotDone():
             return replace(fulfillment, open=None)
         case PickStarted(key=key, ordinal=ordinal, due=due, at=at):
             return replace(fulfillment, open="pick", open_key=key, open_since=at, picks=ordinal, due=due)
@@ -151,7 +174,14 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case TrackingNamed(tracking=tracking, carrier=carrier):
             spare = (fulfillment.followed and fulfillment.tracking) or ""
             return replace(
-                fulfillment, tracking=tracking, carrier=carrier, followed=False, is_numbered=True, spare=spare
+                fulfillment,
+                tracking=tracking,
+                carrier=carrier,
+                followed=False,
+                is_numbered=True,
+                spare=spare,
+                tracking_url="",
+                voided=False,
             )
         case SentAnyway():
             return replace(fulfillment, sent_anyway=True)
@@ -169,7 +199,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return replace(fulfillment, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
         case LabelRefunded() | LabelRefundFailed():
             if not fulfillment.stood_down and not fulfillment.spare:
-                return replace(fulfillment, open=None, tracking=None)
+                return replace(fulfillment, open=None, tracking=None, tracking_url="", voidable=False, voided=False)
             done = isinstance(event, LabelRefunded)
             return replace(fulfillment, open=None, label_refund="done" if done else "refused")
         case _:

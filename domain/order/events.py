@@ -18,7 +18,7 @@ HOLD_RULE_ACTOR = "hold_rule"
 
 
 class HoldReason(StrEnum):
-    """Why an order is on hold. Except for `PAYMENT_REVIEW` and `BUSINESS_RULE`, the values match Shopify's."""
+    """Why an order is on hold. The first five values and `OTHER` match Shopify's fulfillment hold reasons."""
 
     AWAITING_PAYMENT = "AWAITING_PAYMENT"
     HIGH_RISK_OF_FRAUD = "HIGH_RISK_OF_FRAUD"
@@ -27,6 +27,7 @@ class HoldReason(StrEnum):
     UNKNOWN_DELIVERY_DATE = "UNKNOWN_DELIVERY_DATE"
     PAYMENT_REVIEW = "PAYMENT_REVIEW"
     BUSINESS_RULE = "BUSINESS_RULE"
+    SHIPPING_LABEL = "SHIPPING_LABEL"
     OTHER = "OTHER"
 
 

@@ -34,6 +34,7 @@ class Kind(StrEnum):
     SHORTFALL = "shortfall"
     DISPUTE = "dispute"
     UNDELIVERED = "undelivered"
+    VOIDED_LABEL = "voided_label"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     DEAD_LETTER = "dead_letter"
@@ -60,7 +61,15 @@ _LABELS = {
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",
 }
-_DISMISSIBLE = {Kind.SHIPPED_AFTER_CANCEL, Kind.SHORTFALL, Kind.DISPUTE, Kind.UNDELIVERED, Kind.HOLD, Kind.FAILED_EMAIL}
+_DISMISSIBLE = {
+    Kind.VOIDED_LABEL,
+    Kind.SHIPPED_AFTER_CANCEL,
+    Kind.SHORTFALL,
+    Kind.DISPUTE,
+    Kind.UNDELIVERED,
+    Kind.HOLD,
+    Kind.FAILED_EMAIL,
+}
 
 
 class Item(Struct, frozen=True, kw_only=True):
@@ -85,7 +94,17 @@ def order_items(view: OrderView) -> list[Item]:
     """Return the order's items that are neither resolved nor dismissed."""
     if view.order.placed is None:
         return []
-    rules = (money_owed, _unpaid, _shipped_after_cancel, _shortfall, _disputes, _undelivered, _holds, _failed_emails)
+    rules = (
+        money_owed,
+        _unpaid,
+        _shipped_after_cancel,
+        _shortfall,
+        _disputes,
+        _undelivered,
+        _voided_labels,
+        _holds,
+        _failed_emails,
+    )
     return [item for rule in rules for item in rule(view) if item.key not in view.process.dismissed]
 
 
@@ -266,6 +285,19 @@ def _refunded_without_lines(view: OrderView) -> int:
     ]
     outside = [refund.amount.amount for refund in view.process.outside_refunds if not (refund.units or refund.shipping)]
     return sum(gateway) + sum(outside) + balance(view).shortfall
+
+
+def _voided_labels(view: OrderView) -> Iterator[Item]:
+    for number, parcel in view.fulfillments.items():
+        if parcel.voided and parcel.under_way():
+            yield Item(
+                kind=Kind.VOIDED_LABEL,
+                key=f"voided-label-{number}",
+                tag=f"parcel {number} label voided",
+                problem=f"Parcel {number} is reported as shipped, but its label was voided at the provider",
+                action="Find out whether it left with another label, then record whether it arrived.",
+                command=_command(view, "orders show", "").strip(),
+            )
 
 
 def _holds(view: OrderView) -> Iterator[Item]:

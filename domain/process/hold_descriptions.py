@@ -1,7 +1,10 @@
 """Describe why an order is on hold and what to do next. Notes are omitted because they may contain personal data."""
 
+from collections.abc import Iterator
+
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
+from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA
 from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.order_view import OrderView
@@ -23,6 +26,8 @@ def hold_cause(view: OrderView, reason: HoldReason) -> str:
         return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
     if reason is HoldReason.BUSINESS_RULE and reason in view.order.holds:  # rules receive no personal data
         return dict(view.order.rule_holds).get(view.order.holds[reason].ordinal, "")
+    if reason is HoldReason.SHIPPING_LABEL:
+        return "; ".join(_label_problems(view))
     return ""
 
 
@@ -34,6 +39,11 @@ def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:
         return (action, "orders change", "--payment-token-file FILE") if view.payment.declined else (action, *release)
     if reason is HoldReason.INCORRECT_ADDRESS:
         return "Correct the address, or cancel the order.", *release
+    if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
+        if any(parcel.voided and not parcel.handed_over for parcel in view.fulfillments.values()):
+            return "Release the order to buy a new label, or report the parcel as shipped with another one.", *release
+        action = "Enter the parcel's details with `parcels set-details`, or fix the settings and release the order."
+        return action, *release
     if unpaid := funding(view, value).unpaid:
         action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
         return action, "orders cancel", "--reason other"
@@ -42,6 +52,18 @@ def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:
         due = to_charge(view, value)
         action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
     return action, *release
+
+
+def _label_problems(view: OrderView) -> Iterator[str]:
+    for number, parcel in view.fulfillments.items():
+        if parcel.stood_down or parcel.handed_over:
+            continue
+        if parcel.voided:
+            yield f"the label of parcel {number} was voided at the provider"
+        elif parcel.label_error.startswith(MISSING_DATA):
+            yield f"parcel {number} needs {parcel.label_error.removeprefix(MISSING_DATA)}"
+        elif parcel.label_error.startswith(LABEL_UNAVAILABLE):
+            yield f"parcel {number} got no label ({parcel.label_error.removeprefix(LABEL_UNAVAILABLE)})"
 
 
 def _format(view: OrderView, amount: int) -> str:

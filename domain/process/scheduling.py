@@ -285,12 +285,14 @@ def release_date(view: OrderView) -> datetime | None:
     return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
 
 
-def _parcel_runs(view: OrderView) -> Iterator[DesiredRun]:
+def _parcel_runs(view: OrderView) -> Iterator[DesiredRun]:  # noqa: C901 - one branch per parcel state
     """Yield the next runs for each fulfillment."""
     order = view.order
     unknown = view.payment.open is not None and view.payment.open.unknown
     blocked = bool(order.holds or order.cancelling or order.risk is None or unknown or _needs_reauthorization(view))
     for number, parcel in view.fulfillments.items():
+        if parcel.voidable and (ordinal := label_check_ordinal(parcel)):
+            yield _run(view, Step.DELIVER, number, ordinal)
         if parcel.open:
             yield _run(view, Step(parcel.open), number, parcel.open_ordinal())
             if parcel.under_way():
@@ -306,6 +308,15 @@ def _parcel_runs(view: OrderView) -> Iterator[DesiredRun]:
 
 
 _DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
+
+
+def label_check_ordinal(parcel: Fulfillment) -> int | None:
+    """Return the ordinal of the job that checks whether an unshipped parcel's label was voided, if one is needed.
+
+    The job belongs to the tracking step, whose ordinal 1 tracks the shipped parcel.
+    """
+    finished = parcel.voided or parcel.handed_over or parcel.stood_down or parcel.open == "refund_label"
+    return parcel.labels + 1 if parcel.voidable and not finished else None
 
 
 def awaits_capture(view: OrderView) -> bool:
@@ -325,7 +336,7 @@ def _dispatch_run(view: OrderView, number: int, parcel: Fulfillment) -> DesiredR
         return _run(view, Step.PICK, number, parcel.picks + 1)
     if not parcel.tracking:
         return _run(view, Step.LABEL, number, parcel.labels + 1)
-    if parcel.address != view.order.address:
+    if parcel.address != view.order.address or parcel.voided:
         return _run(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.created is None or parcel.created.sender == "carrier":
         return _run(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
@@ -345,12 +356,17 @@ def _picking_run(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRu
 
 
 def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
-    """Return whether a hold, cancellation or address change requires cancelling an active pick."""
+    """Return whether a hold, cancellation, address change or voided label requires cancelling an active pick."""
     order = view.order
     return (
         parcel.picking
         and not parcel.leaving
-        and bool(order.holds or order.cancelling or (parcel.address != order.address and not parcel.is_pickup()))
+        and bool(
+            order.holds
+            or order.cancelling
+            or parcel.voided
+            or (parcel.address != order.address and not parcel.is_pickup())
+        )
     )
 
 

@@ -15,6 +15,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways import builtin, http
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 if TYPE_CHECKING:
@@ -32,6 +33,7 @@ def build_router(settings: Settings, exit_stack: ExitStack, bindings: PaymentBin
         carrier=services.carrier(),
         mail=services.notifier(),
         risk=services.risk(),
+        label_defaults=LabelDefaults(settings),
         warehouse=None if settings.warehouse_service in {"", "manual"} else services.warehouse(),
     )
     return replace(ports, cooperative_services=frozenset(services.cooperative_services))
@@ -53,7 +55,9 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
         "warehouse": services.warehouse,
     }
     port = ports[name]()
-    return GatewayRouter(payments=port, carrier=port, mail=port, risk=port, warehouse=port)
+    return GatewayRouter(
+        payments=port, carrier=port, mail=port, risk=port, warehouse=port, label_defaults=LabelDefaults(settings)
+    )
 
 
 def invalid_token_router(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter | None:

@@ -56,7 +56,7 @@ def step_worker(
         steps,
         live=runtime.live_settings.watcher(),
         store=runtime.storage.store(),
-        gateways=DecryptingGateway(gateways, runtime.storage.key_store()),
+        gateways=DecryptingGateway(gateways, runtime.storage.key_store(), runtime.storage.label_files()),
         cooperative_services=gateways.cooperative_services,
         broker=runtime.messaging.broker(),
         send_wakeups=runtime.messaging.wakeup_sender(),

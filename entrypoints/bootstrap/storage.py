@@ -29,6 +29,8 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
     from orderwright.application.ports.outbox import Outbox
+    from orderwright.application.ports.shipping_labels import LabelFiles
+    from orderwright.application.queries.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
     from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -134,6 +136,16 @@ class Storage:
             masters = MasterKeys([secret.get_secret_value() for secret in secrets if secret])
             self._key_store = EnvelopeKeyStore(self.person_keys(), masters)
         return self._key_store
+
+    def label_files(self) -> "LabelFiles":
+        """Return the table of encrypted label files."""
+        return self.store().label_files(self._settings.label_retention_days)
+
+    def label_documents(self) -> "LabelDocuments":
+        """Return the query for printable labels."""
+        from orderwright.application.queries.label_documents import LabelDocuments
+
+        return LabelDocuments(self.store(), self.label_files(), self.key_store())
 
     def dead_letters(self) -> PostgresDeadLetters:
         """Return the dead-letter store."""

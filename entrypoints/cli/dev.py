@@ -60,7 +60,7 @@ def dev(
         try:
             runtime.maintenance.require_schema()
             url = cli.settings.gateway_url or _start_simulator(
-                cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", _with_drop_offs(cli, behaviour)]
+                cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", _with_dev_defaults(cli, behaviour)]
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
             for child in children(workers, alerts=bool(cli.settings.alert_mail)):
@@ -76,14 +76,13 @@ def dev(
     return 0 if stopped_cleanly else FAILED
 
 
-def _with_drop_offs(cli: Cli, behaviour: str) -> str:
-    """Make the simulated carrier accept drop-offs if the warehouse is manual, since no handover call is made."""
+def _with_dev_defaults(cli: Cli, behaviour: str) -> str:
+    """Make the simulated carrier return label files, and accept drop-offs from a manual warehouse."""
     import json
 
-    if cli.settings.warehouse_service != "manual":
-        return behaviour
+    defaults = {"sample_labels": True, "drop_offs": cli.settings.warehouse_service == "manual"}
     with suppress(ValueError, TypeError):  # the simulator reports invalid JSON
-        return json.dumps({"drop_offs": True, **json.loads(behaviour)})
+        return json.dumps({**defaults, **json.loads(behaviour)})
     return behaviour
 
 

@@ -1,5 +1,6 @@
 """`orderwright parcels`: list the parcels to pick, mark them as shipped, and report missing units."""
 
+import re
 from datetime import UTC
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -100,6 +101,39 @@ def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = 
     from orderwright.application.commands.parcels import MarkCollected
 
     return execute(cli, MarkCollected(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
+
+
+@command(app, "set-details")
+def set_details(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    parcel: Number = None,
+    weight_g: Annotated[int | None, typer.Option(help="the weight in grams, including the packaging")] = None,
+    size_cm: Annotated[
+        tuple[float, float, float] | None, typer.Option(help="the length, width and height", metavar="L W H")
+    ] = None,
+    customs: Annotated[
+        list[str] | None,
+        typer.Option(help="LINE:HS_CODE:ORIGIN, such as 1:691200:PT; append :500 to declare 500 minor units each"),
+    ] = None,
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Enter the data for a parcel's shipping label, and release the hold that asks for it."""
+    from orderwright.application.commands.parcels import SetParcelDetails
+    from orderwright.domain.shipping import CustomsEntry
+
+    entries = []
+    for text in customs or ():
+        if not (match := re.fullmatch(r"([0-9]{1,9}):([^:]+):([^:]+)(?::([0-9]{1,12}))?", text)):
+            raise typer.BadParameter(f"{text!r} is not LINE:HS_CODE:ORIGIN[:VALUE]", param_hint="--customs")
+        line, hs_code, origin, value = match.groups("0")
+        entries.append(
+            CustomsEntry(line=int(line), hs_code=hs_code, origin_country=origin.upper(), unit_value=int(value))
+        )
+    request = SetParcelDetails(checked_id(order_id), parcel=parcel, weight_g=weight_g, size_cm=size_cm, customs=entries)
+    return execute(cli, request, key=key, dry_run=dry_run)
 
 
 @command(app, "short")

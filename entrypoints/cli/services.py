@@ -50,12 +50,14 @@ def check(  # noqa: PLR0913 - one parameter per option
     The service must report test mode, unless you pass --sandbox. Exits with code 1 if a check fails.
     """
     from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
+    from orderwright.application.conformance.runner import TEST_ADDRESS
 
     if service:
         cli.flags[f"{name}_service"] = service
     with cli.runtime() as runtime:
         gateway = runtime.gateway.single_service(name)
         _require_test_mode(runtime.gateway.mode(name), is_test=sandbox)
+        warehouse, sender = next(iter(cli.settings.ship_from.items()), ("MAIN", None))
         runner = CheckRunner(
             service=gateway,
             unauthorized_service=runtime.gateway.with_invalid_token(name),
@@ -66,6 +68,8 @@ def check(  # noqa: PLR0913 - one parameter per option
             email=email,
             one_capture=cli.settings.one_capture,
             hands_over=not cli.settings.warehouse_service,
+            warehouse=warehouse,
+            ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic
             timeout_s=timeout,
         )
         states: set[str] = set()

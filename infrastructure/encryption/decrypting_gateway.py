@@ -1,7 +1,7 @@
 """Decrypt personal data just before it is sent to an external service, so the domain never sees plaintext.
 
 A service may repeat personal data in a response or error ("no such street: ..."). This module redacts that data,
-because Orderwright stores responses and errors in its database.
+because Orderwright stores responses and errors in its database. It also encrypts and stores label files.
 """
 
 import re
@@ -12,18 +12,23 @@ from typing import Protocol
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from orderwright.domain.errors import OrderwrightError, Poison, StoreUnavailable, Transient
+from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles
+from orderwright.application.support.greenlets import run_blocking
+from orderwright.domain.errors import OrderwrightError, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
+    LABEL_UNAVAILABLE,
     Answer,
     AssessRisk,
     BuyLabel,
+    LabelBought,
     NotifyCustomer,
     PickParcel,
     Refused,
     Request,
     RiskVerdict,
 )
-from orderwright.domain.personal import Person, Sealed
+from orderwright.domain.personal import CustomerIdentity, Person, Sealed
+from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 
 _PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer)
@@ -42,7 +47,8 @@ class Gateway(Protocol):
 class DecryptingGateway:
     """Gateway wrapper that decrypts requests. Guests have no customer ID, so their pseudonym is sent instead."""
 
-    def __init__(self, gateway: Gateway, key_store: EnvelopeKeyStore) -> None:
+    def __init__(self, gateway: Gateway, key_store: EnvelopeKeyStore, labels: LabelFiles | None = None) -> None:
+        self._labels = labels
         self._gateway = gateway
         self._key_store = key_store
 
@@ -59,7 +65,8 @@ class DecryptingGateway:
         """Decrypt and send the request, then redact personal data from the response or error."""
         if not isinstance(request, _PERSONAL_REQUESTS):
             return self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
-        person = self._decrypt(_encrypted_person(request))
+        encrypted = _encrypted_person(request)
+        person = self._decrypt(encrypted)
         if person is None:
             if isinstance(request, NotifyCustomer):
                 return Refused(code="no_address")
@@ -73,9 +80,30 @@ class DecryptingGateway:
             if isinstance(error, Transient):
                 error.reason = redact(error.reason)
             raise
+        return self._without_personal_data(response, request.key, encrypted.owner, person)
+
+    def _without_personal_data(self, response: Answer, key: str, owner: str, person: Person) -> Answer:
         if isinstance(response, RiskVerdict) and response.reasons:
             return replace(response, reasons=tuple(map(_redactor(person), response.reasons)))
+        if isinstance(response, Refused) and response.code.startswith(LABEL_UNAVAILABLE):
+            return Refused(code=_redactor(person)(response.code))
+        if isinstance(response, LabelBought) and (document := response.document):
+            run_blocking(lambda: self._store_label(key, owner, person, document))
+            return replace(response, document=None)
         return response
+
+    def _store_label(self, key: str, owner: str, person: Person, document: LabelDocument) -> None:
+        """Store the file before the worker records the purchase. After a failure, the status lookup returns it again."""
+        order_id = key.partition(":")[0].partition("+")[0]
+        identity = CustomerIdentity(customer_id=person.customer_id, order_id=order_id, email=person.email)
+        try:
+            # An order from the first release has no encryption key yet.
+            customer_key = self._key_store.key(owner) if owner else self._key_store.get_or_create_keys([identity])[0]
+            if customer_key and self._labels:
+                ciphertext = customer_key.encrypt_bytes(document.content)
+                self._labels.add(key, EncryptedLabel(customer_key.owner, document.media_type, ciphertext))
+        except StoreUnavailable as error:
+            raise OutcomeUnknown(f"cannot store the label file: {error.reason}", remembered=True) from None
 
     def _decrypt(self, encrypted: Sealed) -> Person | None:
         try:

@@ -84,13 +84,13 @@ class HttpCarrier:
         self._pool = pool
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
-        body = requests.BuyLabel(
-            fulfillment_id=id_encoding.decode_id(request.fulfillment_id),
-            warehouse=request.warehouse,
-            ship_to=_ship_to(require_decrypted(request.person).ship_to),
-            units=request.units,
-        )
-        return protocol.BUY_LABEL.call(self._pool, request.key, body).to_domain()
+        return protocol.BUY_LABEL.call(self._pool, request.key, _label_body(request)).to_domain()
+
+    def buy_return_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
+        response = protocol.BUY_RETURN_LABEL.send(self._pool, request.key, _label_body(request))
+        if response.status in protocol.NOT_OFFERED:
+            return outside.Refused(code=outside.NOT_OFFERED)
+        return parse(response, protocol.BUY_RETURN_LABEL.response_type).to_domain()
 
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
         return protocol.REFUND_LABEL.call(
@@ -152,12 +152,12 @@ class HttpNotifier:
         self._pool = pool
 
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
-        """Send a notification. Omit `carrier`, as the first release did, so a retry after an upgrade is identical."""
+        """Send a notification. Omit values that the first release did not send, so that a retry is identical."""
         body = requests.Notify(
             order_id=id_encoding.decode_id(request.order_id),
             customer_id=require_decrypted(request.person).customer_id,
             template=request.template,
-            facts={name: text for name, text in request.facts if name != "carrier"},
+            facts={name: text for name, text in request.facts if name not in {"carrier", "tracking_url"}},
         )
         return protocol.NOTIFY.call(self._pool, request.key, body).to_domain()
 
@@ -179,6 +179,41 @@ def http_gateways(base_url: str, *, threads: int, deadline_s: float, warehouse_u
         close_callbacks=tuple(pool.close for pool in pools),
         cooperative_services=frozenset({"risk", "payment", "carrier", "mail", "warehouse"}),
     )
+
+
+def _label_body(request: outside.BuyLabel) -> requests.BuyLabel:
+    """Build the body. `shipment` is opt-in, because existing services may reject unknown fields."""
+    person = require_decrypted(request.person)
+    body = requests.BuyLabel(
+        fulfillment_id=id_encoding.decode_id(request.fulfillment_id),
+        warehouse=request.warehouse,
+        ship_to=_ship_to(person.ship_to),
+        units=request.units,
+    )
+    if request.ship_from:
+        body["shipment"] = requests.Shipment(
+            ship_from=_ship_to(request.ship_from.address),
+            sender_phone=request.ship_from.phone or None,
+            recipient_phone=person.phone or None,
+            service=request.service,
+            weight_g=request.weight_g or None,
+            size_cm=list(request.size_cm) if request.size_cm else None,
+            needs_customs=request.needs_customs(),
+            items=[
+                requests.ParcelItem(
+                    sku=item.sku,
+                    description=item.description,
+                    quantity=item.quantity,
+                    value=item.value.amount,
+                    currency=item.value.currency,
+                    weight_g=item.weight_g or None,
+                    hs_code=item.hs_code or None,
+                    origin_country=item.origin_country or None,
+                )
+                for item in request.items
+            ],
+        )
+    return body
 
 
 def _ship_to(destination: Address) -> requests.Address:

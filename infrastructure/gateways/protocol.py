@@ -108,6 +108,12 @@ MOVEMENTS = Query(
 )
 
 BUY_LABEL = Mutation("Buy a shipping label", "/carrier/labels", requests.BuyLabel, responses.BOUGHT)
+BUY_RETURN_LABEL = Mutation(
+    "Buy a label from `ship_to` back to the warehouse; optional",
+    "/carrier/return-labels",
+    requests.BuyLabel,
+    responses.BOUGHT,
+)
 REFUND_LABEL = Mutation("Refund an unused label", "/carrier/label-refunds", requests.RefundLabel, responses.REFUNDED)
 HAND_OVER = Mutation(
     "Hand a parcel over to the carrier; called only if `warehouse_service` is not set",
@@ -130,7 +136,7 @@ NOTIFY = Mutation("Send an email to a customer", "/mail/messages", requests.Noti
 Operation = Mutation[Any, Any] | Query[Any]
 OPERATIONS: Mapping[str, Sequence[Operation]] = {
     "payment": (AUTHORIZE, CAPTURE, VOID, REFUND, PAYMENT, PAYMENT_STATE, MOVEMENTS),
-    "carrier": (BUY_LABEL, REFUND_LABEL, HAND_OVER, TRACK, PARCEL),
+    "carrier": (BUY_LABEL, BUY_RETURN_LABEL, REFUND_LABEL, HAND_OVER, TRACK, PARCEL),
     "warehouse": (PICK, FOLLOW, STAND_DOWN, PICKING),
     "mail": (NOTIFY,),
     "risk": (ASSESS,),

@@ -79,6 +79,32 @@ class Address(TypedDict):
     street2: NotRequired[str]
 
 
+class ParcelItem(TypedDict):
+    """The units of one order line. `value` and `weight_g` cover all units. Unknown values are null."""
+
+    sku: str
+    description: str
+    quantity: Annotated[int, Field(ge=1)]
+    value: Amount
+    currency: Currency
+    weight_g: int | None
+    hs_code: str | None
+    origin_country: Country | None
+
+
+class Shipment(TypedDict):
+    """Details for a label, sent only if the `ship_from` setting includes the warehouse. Unknown values are null."""
+
+    ship_from: Address
+    sender_phone: str | None
+    recipient_phone: str | None
+    service: Annotated[str, Field(description="Shipping service selected in the order", examples=["express"])]
+    weight_g: Annotated[int | None, Field(description="Weight including the packaging")]
+    size_cm: Annotated[list[float] | None, Field(description="Length, width and height")]
+    needs_customs: bool
+    items: list[ParcelItem]
+
+
 class BuyLabel(TypedDict):
     """Request to buy a shipping label."""
 
@@ -86,6 +112,7 @@ class BuyLabel(TypedDict):
     warehouse: Warehouse
     ship_to: Address
     units: Annotated[int, Field(ge=1, description="Number of units in the parcel")]
+    shipment: NotRequired[Shipment]
 
 
 class RefundLabel(TypedDict):

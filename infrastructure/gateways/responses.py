@@ -7,11 +7,23 @@ response fails validation, Orderwright assumes that the service may still have e
 from datetime import timedelta
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, TypeAdapter
+from pydantic import (
+    AfterValidator,
+    AwareDatetime,
+    Base64Bytes,
+    BaseModel,
+    ConfigDict,
+    Field,
+    TypeAdapter,
+    ValidationError,
+    ValidatorFunctionWrapHandler,
+    WrapValidator,
+)
 
 from orderwright.domain import id_encoding, outside
 from orderwright.domain.payment import Operation
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
+from orderwright.domain.shipping import LabelDocument, LabelMediaType
 from orderwright.domain.values import Money, Units
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
@@ -161,16 +173,45 @@ class PaymentState(_Response):
         )
 
 
+def _none_if_invalid(value: object, validate: ValidatorFunctionWrapHandler) -> object:
+    try:
+        return validate(value)
+    except ValidationError:
+        return None
+
+
+TrackingUrl = Annotated[
+    Annotated[str, Field(pattern=r"^https?://[!-~]+$", max_length=1000)] | None, WrapValidator(_none_if_invalid)
+]
+"""A public tracking page. An invalid URL is ignored, because rejecting the response would lose a paid label."""
+
+
+class LabelFile(_Response):
+    """A printable label. The whole response must not exceed 1 MiB."""
+
+    media_type: LabelMediaType
+    base64: Annotated[Base64Bytes, Field(strict=False, min_length=1)]
+
+
 class Bought(_Response):
     result: Literal["bought"]
     tracking: Identifier
     carrier: Text
     cost: Amount
     currency: Currency
+    tracking_url: TrackingUrl = None
+    label_document: Annotated[LabelFile | None, WrapValidator(_none_if_invalid)] = None
 
     def to_domain(self) -> outside.LabelBought:
         cost = Money(amount=self.cost, currency=self.currency)
-        return outside.LabelBought(tracking=self.tracking, carrier=self.carrier, cost=cost)
+        file = self.label_document
+        return outside.LabelBought(
+            tracking=self.tracking,
+            carrier=self.carrier,
+            cost=cost,
+            tracking_url=self.tracking_url or "",
+            document=LabelDocument(media_type=file.media_type, content=file.base64) if file else None,
+        )
 
 
 class Refunded(_Response):

@@ -82,6 +82,7 @@ class GatewayRouter:
     warehouse: Warehouse | None = None
     close_callbacks: tuple[Callable[[], None], ...] = ()
     cooperative_services: frozenset[str] = frozenset()
+    label_defaults: Callable[[BuyLabel], BuyLabel] | None = None
 
     def call(
         self,
@@ -97,6 +98,8 @@ class GatewayRouter:
         sent after a failed lookup. `before_acting` may raise to abort the call, because permission to send can expire
         during a slow lookup.
         """
+        if self.label_defaults and isinstance(request, BuyLabel):
+            request = self.label_defaults(request)
         result = self.inquire(request) if inquire_first or not act else None
         if result is not None:
             return result
@@ -166,6 +169,9 @@ class GatewayRouter:
 
     def _call_carrier(self, request: ParcelRequest | TrackParcel) -> Answer:
         match request:
+            case BuyLabel(is_return=True):
+                buy = getattr(self.carrier, "buy_return_label", None)
+                return buy(request) if buy else Refused(code=NOT_OFFERED)
             case BuyLabel():
                 return self.carrier.buy_label(request)
             case RefundLabel():

@@ -42,6 +42,8 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "events": (_APPEND, _READ),
     "commands": (_APPEND, ""),
     "payment_bindings": (_APPEND, ""),
+    "label_documents": (_ALL, ""),
+    "carrier_shipments": (_WRITE, ""),
     "installation": (_READ, ""),
     "holders": (_ALL, _ALL),
     "step_runs": (_ALL, ""),

@@ -5,6 +5,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
@@ -18,6 +19,7 @@ from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.postgres.shipping_labels import PostgresCarrierShipments, PostgresLabelFiles
 from orderwright.infrastructure.postgres.stock import PostgresStock
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
@@ -40,6 +42,8 @@ class PostgresStore(PostgresJobQueue):
         self._notifier = AppendNotifier()
         self.stock = PostgresStock(self._connection)
         self.payment_bindings = PostgresPaymentBindings(self._database)
+        self.carrier_shipments = PostgresCarrierShipments(self._database)
+        self.label_files = partial(PostgresLabelFiles, self._database)
         self.person_keys = PostgresPersonKeys(self._connection)
         self.webhooks = PostgresWebhookInbox(self._connection)
         super().__init__(self._database, self._clock.sync, direct=direct or dsn)

@@ -12,11 +12,12 @@ from orderwright.infrastructure.simulator.request_context import (
     rejection,
     success,
 )
+from orderwright.infrastructure.simulator.sample_label import sample_label
 
 CARRIER = "Swallow Express"
 
 
-def buy_label(context: RequestContext, body: Label) -> OperationResult:
+def buy_label(context: RequestContext, body: Label, *, is_return: bool = False) -> OperationResult:
     if context.chance(context.behavior.refused_label_share, "label", body.fulfillment_id):
         return rejection("address_undeliverable")
     if (duplicate := _duplicate_tracking(context)) is not None:
@@ -40,7 +41,14 @@ def buy_label(context: RequestContext, body: Label) -> OperationResult:
         currency=currency,
         at=context.now_ms,
     )
-    return success("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency)
+    extra = {}
+    if context.behavior.sample_labels:
+        extra["label_document"] = sample_label(body, CARRIER, tracking, is_return=is_return)
+    return success("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency, **extra)
+
+
+def buy_return_label(context: RequestContext, body: Label) -> OperationResult:
+    return buy_label(context, body, is_return=True)
 
 
 def _duplicate_tracking(context: RequestContext) -> str | None:

@@ -63,11 +63,18 @@ class Recipient(ShipTo):
     street2: Text | None = None
 
 
+class Shipment(Body, extra="ignore"):
+    ship_from: Recipient
+    service: Text
+    weight_g: int | None
+
+
 class Label(Body):
     fulfillment_id: Text
     warehouse: Text
     ship_to: Recipient
     units: Annotated[int, Field(gt=0, le=10**9)]
+    shipment: Shipment | None = Field(None, exclude=True)  # excluded so that stored body hashes stay valid
 
 
 class LabelRefund(Body):

@@ -5,6 +5,7 @@
                                   POST /payments/voids            POST /carrier/handovers
                                   POST /payments/refunds          POST /warehouse/picks
                                                                   POST /warehouse/stand-downs
+                                                                  POST /carrier/return-labels
     GET /{risk,payments,carrier,warehouse,mail}/operations/{key}  GET /carrier/parcels/{tracking}
                                                                   GET /warehouse/picks/{reference}
     GET /payments/movements/{cursor}
@@ -73,6 +74,7 @@ _ROUTES: dict[str, _Route] = {
     "/payments/voids": _Route("void", Void, payments.void),
     "/payments/refunds": _Route("refund", Refund, payments.refund),
     "/carrier/labels": _Route("label", Label, carrier.buy_label),
+    "/carrier/return-labels": _Route("label", Label, carrier.buy_return_label),
     "/carrier/label-refunds": _Route("refund_label", LabelRefund, carrier.refund_label),
     "/carrier/handovers": _Route("hand_over", HandOver, carrier.hand_over),
     "/warehouse/picks": _Route("pick", Pick, warehouse.pick),

@@ -106,6 +106,7 @@ class Behavior(StrictModel):
     - `one_use`: a payment method can be charged only once per order, and the gateway reports this.
     - `pending_share`: payment, carrier and warehouse operations that stay `pending` for `pending_ms`.
     - `short_share`: picks with one unit missing.
+    - `sample_labels`: return a printable label. The ledger then stores it, including the address.
     - `drop_offs`: tracking a parcel counts as its handover, even if none was reported.
     """
 
@@ -126,6 +127,7 @@ class Behavior(StrictModel):
     pick_jitter_ms: Milliseconds = 0
     short_share: Probability = 0.0
     drop_offs: bool = False
+    sample_labels: bool = False
     authorization_ttl_s: Seconds = 7 * 86_400.0
     one_capture: bool = False
     one_use: bool = False

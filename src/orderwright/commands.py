@@ -9,6 +9,7 @@ from orderwright.application.commands.parcels import (
     MarkReadyForPickup,
     RecordDelivery,
     ReportShortPick,
+    SetParcelDetails,
     ShipParcel,
 )
 from orderwright.application.commands.payments import (
@@ -23,6 +24,7 @@ from orderwright.application.commands.result import CommandResult, Effect, KeyCo
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment import RefundReason
+from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address, Money, Units
 
 __all__ = [
@@ -36,6 +38,7 @@ __all__ = [
     "Collection",
     "Command",
     "CommandResult",
+    "CustomsEntry",
     "DeliveryOutcome",
     "DismissItem",
     "Effect",
@@ -53,6 +56,7 @@ __all__ = [
     "RefundReason",
     "ReleaseOrder",
     "ReportShortPick",
+    "SetParcelDetails",
     "SettleMoneyOwed",
     "ShipParcel",
     "Status",

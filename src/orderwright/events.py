@@ -16,6 +16,8 @@ from orderwright.domain.fulfillment.events import (
     LabelRefundFailed,
     LabelRefundStarted,
     LabelStarted,
+    LabelVoided,
+    ParcelDetailsSet,
     PickAccepted,
     PickRefused,
     PickStarted,
@@ -98,6 +100,7 @@ from orderwright.domain.process.events import (
     StepSucceeded,
 )
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.stock import (
     AllocationReleased,
     BackorderWithdrawn,
@@ -128,6 +131,7 @@ __all__ = [
     "CaptureStarted",
     "Captured",
     "CapturedExternally",
+    "CustomsEntry",
     "Delivered",
     "DisputeDecided",
     "Disputed",
@@ -149,6 +153,7 @@ __all__ = [
     "LabelRefundStarted",
     "LabelRefunded",
     "LabelStarted",
+    "LabelVoided",
     "LinesCancelled",
     "MessageDiscarded",
     "MessageEdited",
@@ -162,6 +167,7 @@ __all__ = [
     "OrderPlaced",
     "OutcomeUnknown",
     "OutsideRefundApproved",
+    "ParcelDetailsSet",
     "ParcelSettled",
     "ParcelShare",
     "PaymentSyncRequested",

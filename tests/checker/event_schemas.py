@@ -41,6 +41,7 @@ HOLDS = {
     "UNKNOWN_DELIVERY_DATE",
     "PAYMENT_REVIEW",
     "BUSINESS_RULE",
+    "SHIPPING_LABEL",
     "OTHER",
 }
 REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "other"}
@@ -164,6 +165,14 @@ SHAPES: dict[str, dict[str, Any]] = {
     "StandDownStarted": INTENT,
     "PickWithdrawn": RESPONSE,
     "StandDownRefused": FAILURE,
+    "LabelVoided": {"tracking": "nonblank", "at": "timestamp"},
+    "ParcelDetailsSet": {
+        "weight_g": "amount",
+        "size_cm": "size?",
+        "customs": [{"line": "count", "hs_code": "nonblank", "origin_country": "nonblank", "unit_value": "amount"}],
+        "by": "text",
+        "at": "timestamp",
+    },
     "TrackingNamed": {**SENT, "tracking": "nonblank"},
     "SentAnyway": SENT,
     "UnitsSplitOff": {"units": [UNITS], "at": "timestamp"},
@@ -254,6 +263,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "MessageRestored": _DECIDED_2,
 }
 SHAPES_3: dict[str, dict[str, Any]] = {
+    "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }
 SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
@@ -294,6 +304,7 @@ _LEAVES: dict[str, Callable[[Any], Any]] = {
     "text": lambda value: isinstance(value, str),
     "nonblank": lambda value: isinstance(value, str) and value.strip(),
     "text or encrypted": lambda value: isinstance(value, str) or not any(schema_errors(value, ENCRYPTED)),
+    "size": lambda value: isinstance(value, list) and len(value) == 3 and min(value) > 0,
     "timestamp": _is_timestamp,
     "flag": lambda value: isinstance(value, bool),
 }

@@ -83,6 +83,20 @@ _FULFILLMENT = """
     labelling    LabelFailed            created
     labelling    LabelPurchased         labelled
     labelling    CallNotDone            created
+    labelled     LabelVoided            labelled
+    handing      LabelVoided            handing
+    ordering     LabelVoided            ordering
+    picking      LabelVoided            picking
+    recalling    LabelVoided            recalling
+    leaving      LabelVoided            leaving
+    gone         LabelVoided            gone
+    created      ParcelDetailsSet       created
+    labelled     ParcelDetailsSet       labelled
+    readdressed  ParcelDetailsSet       readdressed
+    ordering     ParcelDetailsSet       ordering
+    picking      ParcelDetailsSet       picking
+    recalling    ParcelDetailsSet       recalling
+    leaving      ParcelDetailsSet       leaving
     labelled     HandOverStarted        handing
     handing      HandOverRefused        labelled
     handing      HandedOver             gone

@@ -76,7 +76,8 @@ def _shipped_email(view: OrderView, number: int) -> EmailContent:
     parcel = view.fulfillments[number]
     tracking = (parcel.tracking or "") if parcel.is_numbered else ""
     has_carrier = tracking and parcel.carrier not in {"", MANUAL}
-    return "parcel_shipped", (("tracking", tracking), *([("carrier", parcel.carrier)] if has_carrier else []))
+    link = [("tracking_url", parcel.tracking_url)] if parcel.tracking_url else []
+    return "parcel_shipped", (("tracking", tracking), *([("carrier", parcel.carrier)] if has_carrier else []), *link)
 
 
 def _amount_variables(amount: int, currency: str) -> tuple[tuple[str, str], ...]:

@@ -9,7 +9,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
-from orderwright.domain.process.scheduling import awaits_capture
+from orderwright.domain.process.scheduling import awaits_capture, label_check_ordinal
 from orderwright.domain.process.steps.context import (
     Context,
     StepResult,
@@ -19,10 +19,10 @@ from orderwright.domain.process.steps.context import (
     on_payment,
     on_stock,
     parcel_stock,
-    require_placed,
     unexpected_response,
     with_hold,
 )
+from orderwright.domain.process.steps.label_requests import label_request
 from orderwright.domain.process.steps.payments import expires_too_soon
 
 
@@ -33,16 +33,18 @@ def _pending_since(view: OrderView, key: RunKey) -> datetime | None:
 
 def begin_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
     """Request a label. A retry uses the same address as the first attempt."""
-    parcel, order, placed = view.fulfillments[key.part], view.order, require_placed(view)
+    parcel, order = view.fulfillments[key.part], view.order
     address = parcel.address if parcel.open else order.address
     changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
     parcel_id = fulfillment_id(key.order_id, key.part)
-    request = outside.BuyLabel(
+    request = label_request(
+        view,
         key=idempotency_key(changes, parcel.open_key),
-        fulfillment_id=parcel_id,
+        parcel_id=parcel_id,
         warehouse=parcel.created.warehouse if parcel.created else "",
-        person=(*order.former_people, placed.person)[address],
-        units=sum(units.quantity for units in parcel.units),
+        address=address,
+        units=parcel.units,
+        details=parcel.details,
     )
     return external_call(changes, request, _pending_since(view, key), context)
 
@@ -56,13 +58,15 @@ def conclude_label(view: OrderView, key: RunKey, response: outside.Answer, conte
                 cost=response.cost,
                 at=context.now,
                 followed=response.followed,
+                tracking_url=response.tracking_url,
+                voidable=response.voidable,
             )
             return StepResult(changes=on_fulfillment(view, key.part, bought))
         case outside.Refused(code=code):
             rejected = fulfillments.RecordLabelRefused(code=code, at=context.now)
-            hold = PlaceHold(
-                reason=HoldReason.INCORRECT_ADDRESS, note=f"label refused ({code})", by="carrier", at=context.now
-            )
+            explained = code.startswith((outside.MISSING_DATA, outside.LABEL_UNAVAILABLE))
+            reason = HoldReason.SHIPPING_LABEL if explained else HoldReason.INCORRECT_ADDRESS
+            hold = PlaceHold(reason=reason, note=f"label refused ({code})", by="carrier", at=context.now)
             return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
             raise unexpected_response(key, response)
@@ -136,16 +140,34 @@ def begin_deliver(view: OrderView, key: RunKey, context: Context) -> StepResult:
 def conclude_deliver(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
     if not isinstance(response, outside.ParcelStatus):
         raise unexpected_response(key, response)
+    if key.ordinal > 1:
+        return _conclude_label_check(view, key, response, context)
     match response.status:
+        case "voided":  # the carrier may still deliver the parcel
+            changes = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
+            return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])
         case "in_transit":
             since = min(response.at, view.fulfillments[key.part].left_at or response.at)
-            return StepResult(again_after=tracking_interval(context.now - since))
+            return StepResult(again_after=response.poll_after or tracking_interval(context.now - since))
         case "delivered":
             return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=response.at)))
         case fate:
             return StepResult(
                 changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=response.at))
             )
+
+
+def _conclude_label_check(view: OrderView, key: RunKey, response: outside.ParcelStatus, context: Context) -> StepResult:
+    """Hold the order if an unshipped parcel's label was voided. The person who voided it may have bought another."""
+    if key.ordinal != label_check_ordinal(view.fulfillments[key.part]):
+        return StepResult()  # the parcel has shipped, or the worker itself is refunding the label
+    if response.status != "voided":
+        return StepResult(again_after=response.poll_after or TRACKING_INTERVALS[-1])
+    voided = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
+    hold = PlaceHold(
+        reason=HoldReason.SHIPPING_LABEL, note="label voided at the provider", by="carrier", at=context.now
+    )
+    return StepResult(changes=with_hold(view, voided, hold))
 
 
 def tracking_interval(in_transit: timedelta) -> timedelta:

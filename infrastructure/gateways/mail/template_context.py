@@ -51,7 +51,7 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
         values["amount"] = amount(int(facts["amount"]), facts["currency"], locale_)
     if "tracking" in facts:
         carrier = values.setdefault("carrier", "")
-        values["tracking_url"] = links.url_for(str(carrier), facts["tracking"])
+        values["tracking_url"] = links.url_for(str(carrier), facts["tracking"]) or values.get("tracking_url", "")
     if "lines" in facts:
         more = _MORE_SUFFIX.search(facts["lines"])
         listed = facts["lines"][: more.start()] if more else facts["lines"]

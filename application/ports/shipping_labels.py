@@ -1,0 +1,42 @@
+"""Ports for the label data outside the event log. Both tables use the idempotency key of the label request."""
+
+from typing import NamedTuple, Protocol
+
+from orderwright.domain.shipping import LabelMediaType
+
+
+class EncryptedLabel(NamedTuple):
+    """A label file, encrypted with the key of the customer whose pseudonym is `owner`."""
+
+    owner: str
+    media_type: LabelMediaType
+    ciphertext: bytes
+
+
+class LabelFiles(Protocol):
+    """Stores encrypted label files."""
+
+    def add(self, key: str, label: EncryptedLabel) -> None:
+        """Commit the file, unless the key already has one."""
+
+    def get(self, key: str) -> EncryptedLabel | None:
+        """Return the file, or None if there is none."""
+
+
+class CarrierShipments(Protocol):
+    """Records which shipment at the provider belongs to a label request, for providers without idempotency keys."""
+
+    def bind(self, key: str, shipment_id: str) -> str:
+        """Commit the shipment for this key, unless the key already has one. Return the key's shipment."""
+
+    def set_tracking(self, key: str, tracking: str) -> None:
+        """Record the tracking number of the key's shipment."""
+
+    def by_key(self, key: str) -> str | None:
+        """Return the key's shipment ID."""
+
+    def by_tracking(self, tracking: str) -> str | None:
+        """Return the ID of the newest shipment with this tracking number. Carriers reuse the numbers."""
+
+    def key_of(self, shipment_id: str) -> str | None:
+        """Return the key of a shipment."""

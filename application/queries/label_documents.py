@@ -1,0 +1,49 @@
+"""Read the printable file of a shipping label. The file contains the customer's address."""
+
+from dataclasses import dataclass
+
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.shipping_labels import LabelFiles
+from orderwright.application.ports.store import EventReader
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process.order_view import fulfillment_id
+from orderwright.domain.process.steps.picking import require_parcel
+from orderwright.domain.shipping import LabelDocument
+
+
+@dataclass(frozen=True, slots=True)
+class LabelDocuments:
+    """Reads and decrypts label files. If there is nothing to print, `CommandRefused` gives the reason."""
+
+    store: EventReader
+    files: LabelFiles
+    key_store: KeyStore
+
+    def of_parcel(self, order_id: str, number: int) -> LabelDocument:
+        """Return a parcel's current label, given the shop's order ID. A label that must not be used is refused."""
+        stored_id = encode_id(order_id)
+        view = view_of(stored_id, self.store.read_orders([stored_id]))
+        if view.order.placed is None:
+            raise CommandRefused(f"there is no order {order_id}")
+        parcel = require_parcel(view, number)
+        outdated = parcel.address != view.order.address and not parcel.handed_over
+        for applies, reason in (
+            (parcel.stood_down, "it was cancelled"),
+            (not parcel.tracking, "none was bought yet"),
+            (not parcel.followed, "its label is bought outside Orderwright"),
+            (parcel.voided, "the label was voided at the provider"),
+            (outdated, "the address has changed, and the new label was not bought yet"),
+        ):
+            if applies:
+                raise CommandRefused(f"parcel {number} has no label to print: {reason}")
+        return self.by_key(f"{fulfillment_id(stored_id, number)}:label:{parcel.labels}")
+
+    def by_key(self, key: str) -> LabelDocument:
+        """Return the label that was bought with this idempotency key."""
+        if (label := self.files.get(key)) is None:
+            raise CommandRefused("there is no label file: the carrier sent none, or label_retention_days have passed")
+        if (customer_key := self.key_store.key(label.owner)) is None:
+            raise CommandRefused("the label was erased with the customer's personal data")
+        return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))

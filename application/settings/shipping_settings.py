@@ -1,0 +1,52 @@
+"""Settings for shipping labels: a warehouse's address, and the weight and customs data of a product."""
+
+from typing import Annotated
+
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field
+
+from orderwright.domain.countries import COUNTRIES
+from orderwright.domain.shipping import HS_CODE_PATTERN
+from orderwright.domain.values import Address
+
+
+def _validate_country(code: str) -> str:
+    if code not in COUNTRIES:
+        raise ValueError("must be an ISO 3166 country code, such as DE")
+    return code
+
+
+Grams = Annotated[int, Field(ge=0, le=10**7)]
+Centimeters = Annotated[float, Field(gt=0, le=1000)]
+_Country = Annotated[str, AfterValidator(_validate_country)]
+_Text = Annotated[str, Field(min_length=1, max_length=200)]
+
+
+class SenderSettings(BaseModel):
+    """The sender on a warehouse's labels."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    name: _Text
+    street: _Text
+    city: _Text
+    country: _Country
+    region: _Text | None = None
+    postal_code: _Text | None = None
+    company: _Text | None = None
+    street2: _Text | None = None
+    phone: str = ""
+    email: str = ""
+
+    def address(self) -> Address:
+        """Return the postal address."""
+        return Address(**self.model_dump(exclude={"phone", "email"}))
+
+
+class ProductSettings(BaseModel):
+    """The weight of one unit, and its customs data."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    weight_g: Grams = 0
+    hs_code: Annotated[str, Field(pattern=HS_CODE_PATTERN)] | None = None
+    origin_country: _Country | None = None

@@ -1,0 +1,77 @@
+"""Value objects for shipping labels: the sender, the parcel's contents and size, and the label file."""
+
+from typing import Literal
+
+from msgspec import Struct
+
+from orderwright.domain.values import Address, Money
+
+LabelMediaType = Literal["application/pdf", "image/png", "image/svg+xml", "application/zpl"]
+Size = tuple[float, float, float]
+"""Length, width and height in centimeters."""
+HS_CODE_PATTERN = r"^[0-9]{4}(\.?[0-9]{2}){1,3}$"
+
+_EU_CUSTOMS_UNION = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MC MT NL PL PT RO SE SI SK"
+_SPECIAL_POSTAL_CODES = {
+    "DE": ("27498", "78266"),  # Heligoland, Buesingen
+    "ES": ("35", "38", "51", "52"),  # Canary Islands, Ceuta, Melilla
+    "FI": ("22",),  # Aland
+    "FR": ("97", "984", "986", "987", "988"),  # overseas departments and territories
+    "IT": ("22061", "23041"),  # Campione, Livigno
+    "US": ("09", "340", "962", "963", "964", "965", "966", "969", "96799"),  # military mail, Pacific islands
+}
+
+
+class ShipFrom(Struct, frozen=True, kw_only=True):
+    """A warehouse's address and contact details."""
+
+    address: Address
+    phone: str = ""
+    email: str = ""
+
+
+class ParcelItem(Struct, frozen=True, kw_only=True, gc=False):
+    """The units of one order line in a parcel. `sku` is spelled as the shop submitted it.
+
+    `value` (excluding tax) and `weight_g` cover all units. Unknown values are 0 or empty.
+    """
+
+    line: int
+    sku: str
+    description: str
+    quantity: int
+    value: Money
+    weight_g: int = 0
+    hs_code: str = ""
+    origin_country: str = ""
+
+
+class CustomsEntry(Struct, frozen=True, kw_only=True):
+    """Customs data for one order line. `unit_value`, in minor units, replaces the price unless it is 0."""
+
+    line: int
+    hs_code: str
+    origin_country: str
+    unit_value: int = 0
+
+
+class LabelDocument(Struct, frozen=True, kw_only=True):
+    """A printable shipping label. It contains personal data, so it is never stored in an event."""
+
+    media_type: LabelMediaType
+    content: bytes
+
+    def __repr__(self) -> str:
+        return f"LabelDocument({self.media_type}, {len(self.content)} bytes)"
+
+
+def needs_customs(origin: Address, destination: Address) -> bool:
+    """Return whether a parcel between these addresses needs a customs declaration."""
+    return _customs_area(origin) != _customs_area(destination)
+
+
+def _customs_area(address: Address) -> str:
+    for prefix in _SPECIAL_POSTAL_CODES.get(address.country, ()):
+        if (address.postal_code or "").startswith(prefix):
+            return f"{address.country}-{prefix}"
+    return "EU" if address.country in _EU_CUSTOMS_UNION.split() else address.country

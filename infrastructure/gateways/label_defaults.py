@@ -1,0 +1,43 @@
+"""Complete a label request with the configured sender, weights, size and customs data."""
+
+from msgspec.structs import replace
+
+from orderwright.application.settings.shipping_settings import ProductSettings
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.outside import BuyLabel
+from orderwright.domain.shipping import ParcelItem, ShipFrom
+
+
+class LabelDefaults:
+    """Fills in the values that neither the order nor an operator supplied."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._default = settings.products.get("*", ProductSettings())
+        self._senders = {
+            warehouse: ShipFrom(address=sender.address(), phone=sender.phone, email=sender.email)
+            for warehouse, sender in settings.ship_from.items()
+        }
+
+    def __call__(self, request: BuyLabel) -> BuyLabel:
+        """Return the completed request. The parcel's weight stays unknown if that of any item is unknown."""
+        items = tuple(map(self._complete, request.items)) if self._settings.products else request.items
+        weights = [item.weight_g for item in items]
+        total = sum(weights) + self._settings.packaging_weight_g if weights and all(weights) else 0
+        return replace(
+            request,
+            items=items,
+            weight_g=request.weight_g or total,
+            size_cm=request.size_cm or self._settings.parcel_size_cm,
+            ship_from=request.ship_from or self._senders.get(request.warehouse),
+        )
+
+    def _complete(self, item: ParcelItem) -> ParcelItem:
+        default = self._default
+        product = self._settings.products.get(item.sku, default)
+        return replace(
+            item,
+            weight_g=item.weight_g or (product.weight_g or default.weight_g) * item.quantity,
+            hs_code=item.hs_code or product.hs_code or default.hs_code or "",
+            origin_country=item.origin_country or product.origin_country or default.origin_country or "",
+        )
