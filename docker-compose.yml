@@ -11,6 +11,7 @@ x-settings: &settings
   ORDERWRIGHT_DATABASE_URL_FILE: /run/secrets/database_url
   ORDERWRIGHT_COORDINATION_URL: ${COORDINATION_URL:-etcd://etcd:2379}
   ORDERWRIGHT_GATEWAY_URL: ${GATEWAY_URL:-http+insecure://simulator:8077}
+  ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS: ${WEBHOOK_ALLOWED_NETWORKS:-}
   ORDERWRIGHT_LOG_LEVEL: ${LOG_LEVEL:-info}
 
 x-orderwright: &orderwright
@@ -76,6 +77,10 @@ services:
   keeper:
     <<: *role
     command: [keeper]
+
+  webhook-sender:
+    <<: *role
+    command: [webhook-sender]
 
   # Fake external services. Unused when GATEWAY_URL points to your own.
   simulator:

@@ -156,7 +156,7 @@ def free_port(preferred: int = 0) -> int:
         return int(probe.getsockname()[1])
 
 
-def children(workers: int, *, alerts: bool = False) -> list[Child]:
+def children(workers: int, *, alerts: bool = False, webhooks: bool = False) -> list[Child]:
     """Return the pipeline's processes, without the simulator. Those that produce work are stopped first."""
     return [
         Child(name="relay", arguments=["relay"]),
@@ -164,6 +164,7 @@ def children(workers: int, *, alerts: bool = False) -> list[Child]:
         *(Child(name=f"worker-{number}", arguments=["worker"]) for number in range(1, workers + 1)),
         Child(name="projector", arguments=["projector"], stage=1),
         Child(name="dlq-consumer", arguments=["dlq-consumer"], stage=1),
+        *([Child(name="webhook-sender", arguments=["webhook-sender"], stage=1)] if webhooks else []),
         *([Child(name="alerts", arguments=["alerts"], stage=1)] if alerts else []),
     ]
 

@@ -36,6 +36,7 @@ from orderwright.application.ports.dead_letters import (
     Resolution,
 )
 from orderwright.application.ports.messaging import Outbound, Publisher
+from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
@@ -72,6 +73,7 @@ class DeadLetterManager:
     warehouses: tuple[Warehouse, ...]
     messages: MessageRetrier
     encrypt_note: NoteEncryptor = plaintext_note
+    resend_webhooks: Callable[[Sequence[int]], None] | None = None
 
     # --- queries ---
 
@@ -294,8 +296,12 @@ class DeadLetterManager:
         return replace(operator, reason=self.encrypt_note(context.key_owner(record), _validate_reason(operator)))
 
     def _publish(self, messages: Sequence[Outbound]) -> None:
-        if messages:
-            self.publisher.publish(messages)
+        """Return outgoing webhooks to the webhook sender, and other messages to the broker."""
+        deliveries = [int(message.message_id or 0) for message in messages if message.queue == WEBHOOK_QUEUE]
+        if deliveries and self.resend_webhooks:
+            self.resend_webhooks(deliveries)
+        if others := [message for message in messages if message.queue != WEBHOOK_QUEUE]:
+            self.publisher.publish(others)
 
     def _load_context(self, records: Sequence[DeadLetterRecord]) -> DecisionContext:
         orders = sorted({record.run.order_id for record in records if record.run})

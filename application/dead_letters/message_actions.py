@@ -13,6 +13,7 @@ from typing import Any
 from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.ports.store import AppendRequest
 from orderwright.domain.dead_letter_events import (
     MessageDiscarded,
@@ -56,7 +57,8 @@ class MessageRetrier:
             raise CommandRefused(
                 f"only {stored} of {record.size} message bytes were kept: resubmit it and discard this dead letter"
             )
-        if record.origin not in self.queues:
+        is_webhook = record.origin == WEBHOOK_QUEUE and record.message_id.isdecimal()
+        if record.origin not in self.queues and not is_webhook:
             raise CommandRefused(f"the message came from {record.origin!a}, which is not an Orderwright queue")
         return Outbound(
             queue=record.origin,
@@ -70,6 +72,10 @@ class MessageRetrier:
     def validate(self, record: DeadLetterRecord) -> str:
         """Describe the effect of resending the message. Raises `CommandRefused` if its consumer would reject it."""
         message = self.to_outbound(record)
+        if record.origin == WEBHOOK_QUEUE:
+            if record.original_of is not None:
+                raise CommandRefused("an outgoing webhook cannot be edited; fix the receiver, then retry it")
+            return f"would send webhook delivery {record.message_id} again"
         return self.validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
 
 

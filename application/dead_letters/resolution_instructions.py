@@ -2,6 +2,7 @@
 
 from orderwright.application.dead_letters.action_types import DecisionContext
 from orderwright.application.ports.dead_letters import DeadLetterRecord
+from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain import process as processes
 from orderwright.domain.dead_letter_events import DeadLetterEvent, dead_letter_stream
@@ -33,6 +34,8 @@ _DECISIONS = (StepRetried, StepDiscarded, StepRestored, *DeadLetterEvent.__args_
 
 def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
     """Return the operator's options for this dead letter, each with its CLI command."""
+    if record.origin == WEBHOOK_QUEUE and not record.is_erased:
+        return _WEBHOOK.format(id=record.id)
     if record.run is None:
         return (_ERASED if record.is_erased else _MESSAGE if record.has_full_body else _TRUNCATED).format(id=record.id)
     view = context.orders[record.run.order_id].view
@@ -85,6 +88,9 @@ _ERASED = "The message was erased with a customer's personal data: orderwright d
 _TRUNCATED = (
     "The message is truncated. Ask the sender to resubmit it, then: orderwright dlq discard {id} --reason <why>"
 )
+_WEBHOOK = """The endpoint did not accept this outgoing webhook.
+To resend it after fixing the receiver: orderwright dlq retry {id} --reason <what changed>
+To discard it: orderwright dlq discard {id} --reason <why>"""
 _MESSAGE = """To resend it unchanged: orderwright dlq retry {id} --reason <what changed>
 To correct its body: orderwright dlq edit {id} --reason <what is corrected>
 To discard it: orderwright dlq discard {id} --reason <why>"""

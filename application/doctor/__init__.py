@@ -37,6 +37,7 @@ class Checks:
     encryption: Check
     guarantees: Check
     webhooks: Check
+    outgoing_webhooks: Check
     orders: Check
     attention: Check
     audit: Check
@@ -75,6 +76,7 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
     yield from _run_check("master key", checks.encryption)
     yield from _run_check("promises", checks.guarantees)
     yield from _run_check("hints", checks.webhooks)
+    yield from _run_check("outgoing webhooks", checks.outgoing_webhooks)
     yield from _run_check("orders", checks.orders)
     yield from _run_check("attention", checks.attention)
     if checks.verify_all:

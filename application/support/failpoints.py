@@ -94,6 +94,13 @@ POINTS: Mapping[str, str] = {
     "filling": "one batch of a rebuild applied",
     "before_switch": "rebuild complete, old read model still in use",
     "before_switch_commit": "new read model swapped in, not committed",
+    # Webhook sender
+    "before_webhook_enqueue": "events read, deliveries not stored",
+    "after_webhook_enqueue": "deliveries stored, checkpoint not advanced",
+    "before_webhook_send": "about to send one webhook",
+    "after_webhook_send": "responses received, not stored",
+    "after_webhook_dead_letter": "dead letter stored, delivery still pending",
+    "after_webhook_record": "responses stored, next batch not started",
     # Schema and job queue
     "before_migration": "about to apply a migration",
     "before_migration_commit": "migration applied, not committed",

@@ -41,6 +41,7 @@ def dead_letter_manager(
         warehouses=warehouses(settings),
         messages=MessageRetrier(queues=frozenset(QUEUES), validator=validate_message),
         encrypt_note=storage.unchecked_key_store().encrypt_note,
+        resend_webhooks=lambda ids: storage.store().outgoing_webhooks.resend(ids, "dlq retry"),
     )
 
 

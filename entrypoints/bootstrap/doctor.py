@@ -11,6 +11,7 @@ from orderwright.application.doctor import (
     job_queue,
     orders,
     outbox,
+    outgoing_webhooks,
     postgres_safety,
     read_models,
     runtime_settings,
@@ -60,6 +61,7 @@ def health_checks(
         encryption=lambda: _encryption(storage, embedded=embedded),
         guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
         webhooks=lambda: webhooks.examine(runtime.webhooks.inbox()),
+        outgoing_webhooks=lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
         orders=lambda: orders.examine(
             storage.store(),
             storage.diagnosis(),

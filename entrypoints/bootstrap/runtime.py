@@ -19,6 +19,7 @@ from orderwright.entrypoints.bootstrap.external_services import Gateway
 from orderwright.entrypoints.bootstrap.maintenance import Maintenance
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring
+from orderwright.entrypoints.bootstrap.outgoing_webhooks import OutgoingWebhooks
 from orderwright.entrypoints.bootstrap.privacy import Customers
 from orderwright.entrypoints.bootstrap.queries import Queries
 from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
@@ -44,6 +45,7 @@ class Runtime:
         self.breakers = BreakerFactory(settings, self.storage, self.live_settings, exit_stack)
         self.gateway = Gateway(settings, exit_stack)
         self.webhooks = Webhooks(settings, self.storage, exit_stack)
+        self.outgoing_webhooks = OutgoingWebhooks(settings, self.storage, self.coordination)
         self.queries = Queries(settings, self.storage, self.live_settings, self.breakers, self.dead_letter_manager)
         self.maintenance = Maintenance(settings, self.storage)
         self.customers = Customers(settings, self.storage)

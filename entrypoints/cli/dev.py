@@ -9,6 +9,7 @@ import typer
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.outgoing_webhooks import dev_allowed_networks
 from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import Stopper, stopping
 from orderwright.entrypoints.cli.web import has_web_extra, require_web_extra
@@ -37,8 +38,9 @@ def dev(
 ) -> int:
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
 
-    Starts the workers, relay, projector, intake and dead-letter consumer, and restarts any that exit. The simulator is
-    skipped if gateway_url is set. `orderwright alerts` also runs if alert_mail is set. With the `web` extra installed,
+    Starts the workers, relay, projector, intake, dead-letter consumer and webhook sender, and restarts any that exit.
+    Outgoing webhooks may use loopback addresses. The simulator is skipped if gateway_url is set.
+    `orderwright alerts` also runs if alert_mail is set. With the `web` extra installed,
     the dashboard and the HTTP API are served at the printed URL.
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
@@ -63,7 +65,7 @@ def dev(
                 cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", _with_dev_defaults(cli, behaviour)]
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
-            for child in children(workers, alerts=bool(cli.settings.alert_mail)):
+            for child in children(workers, alerts=bool(cli.settings.alert_mail), webhooks=True):
                 if not stopper.is_set():
                     supervisor.start(child)
             if has_web_extra() and not stopper.is_set():
@@ -116,6 +118,7 @@ def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behav
 def _environment(cli: Cli) -> dict[str, str]:
     """Return the environment for child processes, including settings passed as options."""
     overrides = {f"ORDERWRIGHT_{name.upper()}": value for name, value in cli.flags.items()}
+    overrides["ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS"] = dev_allowed_networks(cli)
     if cli.config:
         overrides["ORDERWRIGHT_CONFIG"] = str(cli.config)
     return {**os.environ, **overrides}

@@ -19,6 +19,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     migrate,
     order_actions,
     orders,
+    outgoing_webhooks,
     parcels,
     payments,
     process_commands,
@@ -43,7 +44,7 @@ __all__ = ["app"]
 PANELS = {
     "Try it": ("demo", "dev"),
     "Orders": ("submit", "orders", "attention", "parcels", "payments", "customers", "stock", "report"),
-    "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
+    "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
     "Operate": (
         "migrate",
         "doctor",
@@ -58,6 +59,7 @@ PANELS = {
         "replay",
         "events",
         "subscriptions",
+        "webhooks",
         "dlq",
         "settings",
         "users",

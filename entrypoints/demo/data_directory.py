@@ -67,10 +67,18 @@ def dev_simulator_url(directory: Path) -> str | None:
     """Return the URL of the simulator if `dev` is running one in this directory."""
     try:
         port = int((directory / "simulator.port").read_text())
-        with (directory / "dev.lock").open("rb") as dev_lock:
-            return None if _try_lock(dev_lock.fileno()) else f"http://127.0.0.1:{port}"
     except (OSError, ValueError):
         return None
+    return f"http://127.0.0.1:{port}" if is_dev_running(directory) else None
+
+
+def is_dev_running(directory: Path) -> bool:
+    """Return whether `dev` is running in this directory."""
+    try:
+        with (directory / "dev.lock").open("rb") as dev_lock:
+            return not _try_lock(dev_lock.fileno())
+    except OSError:
+        return False
 
 
 def _require_demo_directory(directory: Path) -> None:

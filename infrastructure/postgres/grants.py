@@ -48,6 +48,8 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "holders": (_ALL, _ALL),
     "step_runs": (_ALL, ""),
     "subscriptions": (_ALL, ""),
+    "outgoing_webhook_endpoints": (_ALL, ""),
+    "outgoing_webhook_deliveries": (_ALL, ""),
     "dead_letters": (_WRITE, ""),
     "breakers": (_WRITE, ""),
     "breaker_transitions": (_APPEND, ""),
@@ -77,6 +79,8 @@ SEQUENCES: Final[Mapping[str, tuple[str, str]]] = {
     "epochs": ("USAGE", "USAGE"),
     "holders_id_seq": ("USAGE", "USAGE"),
     "dead_letters_id_seq": ("USAGE", ""),
+    "outgoing_webhook_endpoints_id_seq": ("USAGE", ""),
+    "outgoing_webhook_deliveries_id_seq": ("USAGE", ""),
     "breaker_transitions_id_seq": ("USAGE", ""),
     "web_openings_id_seq": ("USAGE", ""),
 }

@@ -16,6 +16,7 @@ from orderwright.infrastructure.postgres.database import Connection, Database, T
 from orderwright.infrastructure.postgres.event_feed import PostgresEventFeed
 from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
+from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
@@ -45,6 +46,7 @@ class PostgresStore(PostgresJobQueue):
         self.carrier_shipments = PostgresCarrierShipments(self._database)
         self.label_files = partial(PostgresLabelFiles, self._database)
         self.person_keys = PostgresPersonKeys(self._connection)
+        self.outgoing_webhooks = PostgresOutgoingWebhooks(self._database)
         self.webhooks = PostgresWebhookInbox(self._connection)
         super().__init__(self._database, self._clock.sync, direct=direct or dsn)
 

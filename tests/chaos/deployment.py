@@ -131,7 +131,7 @@ class Deployment:
 
     def add(self, name: str, **extra_env: str) -> Role:
         """Add a role without starting it. The part of `name` before the hyphen is the CLI command."""
-        kind = name.split("-", maxsplit=1)[0]
+        kind = name if name == "webhook-sender" else name.split("-", maxsplit=1)[0]
         arguments = [kind, "--name", name] if kind == "worker" else [kind]
         if kind == "web" and self.plan.services:
             arguments += ["--serve", "webhooks", "--port", str(self.plan.services.web_port)]

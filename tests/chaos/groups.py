@@ -161,6 +161,13 @@ GROUPS: dict[str, InstallationFactory] = {
     "intake": _on_pgmq(
         DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, roles=[*ROLES, "intake", "keeper"])
     ),
+    "outgoing_webhooks": _on_pgmq(
+        DeploymentConfig(
+            settings={**SHORT_TIMEOUTS, "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1"},
+            behaviour=NO_FAULTS,
+            roles=[*ROLES, "webhook-sender"],
+        )
+    ),
     "capacity": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "disk": _on_a_small_disk,
     "power": _with_power_loss,

@@ -27,6 +27,7 @@ MODULES = (
     "services",
     "projections",
     "intake",
+    "outgoing_webhooks",
     "capacity",
     "machine",
     "coordination",

@@ -48,7 +48,7 @@ def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program
         assert [finding["state"] for finding in findings if finding["check"] == "gateway"] == ["ok"]
         order_file(tmp_path / "o.jsonl", 5)
         standalone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *data_dir)
-        all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "web"}
+        all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "webhook-sender", "web"}
         await_that(lambda: roles(dev.process.pid).keys() == all_roles)  # the dashboard may retry binding a port
         before = roles(dev.process.pid)
         os.kill(before["worker"], signal.SIGKILL)
@@ -64,7 +64,7 @@ def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
 def test_children_end_when_their_supervisor_is_killed(standalone: Program) -> None:
     with standalone.running("dev", "--workers", "1", "--headless", "--data-dir", "data") as dev:
-        await_that(lambda: len(roles(dev.process.pid)) == 7, within_s=60)
+        await_that(lambda: len(roles(dev.process.pid)) == 8, within_s=60)
         role_pids = {pid for pid, line in children(dev.process.pid).items() if " -m orderwright " in line}
         dev.process.kill()
         dev.process.wait()

@@ -43,3 +43,12 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/component: keeper}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: orderwright-webhook-sender
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/component: webhook-sender}

@@ -17,6 +17,7 @@ resources:
   - projector.yaml
   - intake.yaml
   - keeper.yaml
+  - webhook-sender.yaml
   - disruption.yaml
   - network.yaml
   - scaling.yaml

@@ -33,6 +33,7 @@ NAVIGATION: Mapping[str, str] = {
     "pipeline": "Pipeline",
     "stock": "Stock",
     "reports": "Reports",
+    "outgoing_webhooks": "Webhooks",
     "settings": "Settings",
     "users": "Users",
 }

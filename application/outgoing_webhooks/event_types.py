@@ -1,0 +1,165 @@
+"""The business events that outgoing webhooks offer, and the stored events from which each is built."""
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any, get_args
+
+from msgspec import Struct
+
+from orderwright.application.feed.envelope import Envelope
+from orderwright.application.outgoing_webhooks import payloads
+from orderwright.domain import fulfillment, order, payment
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event import Event
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import OrderView
+from orderwright.domain.stock import Stock, StockEvent
+from orderwright.domain.values import Units
+
+
+@dataclass(frozen=True, slots=True)
+class EventType:
+    """A webhook event type.
+
+    `build` receives one of the `sources` and the `OrderView` just after it, or the current `Stock` for a stock event.
+    It returns the payload, or None to send nothing. The reference is generated from its return annotation.
+    """
+
+    name: str
+    description: str
+    sources: tuple[type[Event], ...]
+    build: Callable[[Envelope[Any], Any], Struct | None]
+
+
+def matching_types(patterns: Sequence[str]) -> list[EventType]:
+    """Return the event types that match any of the names or wildcard patterns, such as `order.*`."""
+    return [kind for kind in EVENT_TYPES if any(fnmatchcase(kind.name, pattern) for pattern in patterns)]
+
+
+def validate_patterns(patterns: Sequence[str]) -> None:
+    """Raise `CommandRefused` unless there is a pattern and each one matches an event type."""
+    for pattern in patterns or [""]:
+        if not matching_types([pattern]):
+            names = ", ".join(kind.name for kind in EVENT_TYPES)
+            raise CommandRefused(f"{pattern!r} matches no event type; choose from {names}", field="event")
+
+
+def _lines(units: Iterable[Units], view: OrderView) -> list[payloads.Line]:
+    lines = {line.number: line for line in view.order.placed.lines} if view.order.placed else {}
+    return [
+        payloads.Line(unit.line, lines[unit.line].line_id or None, decode_id(lines[unit.line].sku), unit.quantity)
+        for unit in units
+    ]
+
+
+def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> payloads.AcceptedOrder:
+    placed = envelope.event
+    lines = [payloads.Line(line.number, line.line_id or None, line.sku, line.quantity) for line in placed.lines]
+    return payloads.AcceptedOrder(placed.order_id, placed.total.amount, placed.total.currency, lines)
+
+
+def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: OrderView) -> payloads.OrderHold:
+    return payloads.OrderHold(decode_id(view.order_id), envelope.event.reason, sorted(view.order.holds))
+
+
+def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> payloads.Cancellation | None:
+    if not (envelope.event.units and view.order.placed):
+        return None
+    ordered = sum(line.quantity for line in view.order.placed.lines)
+    partial = sum(unit.quantity for unit in view.order.cancelled) < ordered
+    lines = _lines(envelope.event.units, view)
+    return payloads.Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
+
+
+def _closed(envelope: Envelope[order.OrderClosed], view: OrderView) -> payloads.ClosedOrder:
+    return payloads.ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
+
+
+def _parcel(envelope: Envelope[Any], view: OrderView) -> payloads.Parcel:
+    number = envelope.parcel or 0
+    parcel = view.fulfillments[number]
+    carrier, tracking = (parcel.carrier, parcel.tracking) if parcel.is_numbered else (None, None)
+    if isinstance(envelope.event, fulfillment.SentAnyway) and envelope.event.tracking != parcel.tracking:
+        carrier, tracking = envelope.event.carrier, envelope.event.tracking
+    return payloads.Parcel(
+        order_id=decode_id(view.order_id),
+        parcel=number,
+        warehouse=(parcel.created.warehouse or None) if parcel.created else None,
+        carrier=carrier or None,
+        tracking_number=tracking or None,
+        lines=_lines(parcel.units, view),
+    )
+
+
+def _lost(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> payloads.Parcel | None:
+    return _parcel(envelope, view) if envelope.event.fate == "lost" else None
+
+
+def _returned_to_sender(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> payloads.Parcel | None:
+    return _parcel(envelope, view) if envelope.event.fate == "returned" else None
+
+
+def _payment(envelope: Envelope[Any], view: OrderView) -> payloads.PaymentChange | None:
+    event, money = envelope.event, envelope.event.amount
+    if not money.amount:
+        return None
+    reference = getattr(event, "reference", None) or getattr(event, "payment", None)
+    return payloads.PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel)
+
+
+def _stock(envelope: Envelope[StockEvent], stock: Stock) -> payloads.StockLevel:
+    levels = (stock.on_hand, stock.allocated, stock.backordered, stock.available())
+    return payloads.StockLevel(envelope.warehouse or "", envelope.sku or "", *levels)
+
+
+EVENT_TYPES = (
+    EventType("order.accepted", "An order was validated and stored.", (order.OrderPlaced,), _accepted),
+    EventType("order.held", "An order was put on hold.", (order.HoldPlaced,), _hold),
+    EventType("order.released", "One hold of an order was released.", (order.HoldReleased,), _hold),
+    EventType("order.cancelled", "Some or all units were cancelled.", (order.LinesCancelled,), _cancelled),
+    EventType("order.closed", "An order is complete. Refunds can still follow.", (order.OrderClosed,), _closed),
+    EventType(
+        "parcel.shipped",
+        "A parcel left the warehouse, or digital goods were released.",
+        (fulfillment.HandedOver, fulfillment.SentAnyway),
+        _parcel,
+    ),
+    EventType(
+        "parcel.delivered",
+        "A parcel was delivered. An untracked parcel counts as delivered after a configured time.",
+        (fulfillment.Delivered,),
+        _parcel,
+    ),
+    EventType("parcel.lost", "A parcel was lost in transit.", (fulfillment.Undelivered,), _lost),
+    EventType(
+        "parcel.returned_to_sender",
+        "The carrier could not deliver a parcel and sent it back.",
+        (fulfillment.Undelivered,),
+        _returned_to_sender,
+    ),
+    EventType(
+        "payment.captured",
+        "Money was captured, also directly at the provider. A payment captured at checkout is reported as parcels ship.",
+        (payment.Captured, payment.CapturedExternally),
+        _payment,
+    ),
+    EventType(
+        "payment.refunded",
+        "The provider paid a refund. A refund that covers several captures sends one event for each.",
+        (payment.Refunded, payment.RefundedExternally),
+        _payment,
+    ),
+    EventType(
+        "payment.refund_failed",
+        "A refund failed after `payment.refunded` was sent for it.",
+        (payment.RefundBounced, payment.ExternalRefundFailed),
+        _payment,
+    ),
+    EventType(
+        "stock.changed",
+        "A SKU's stock changed in one warehouse. Rapid changes are combined into one event with the latest levels.",
+        get_args(StockEvent),
+        _stock,
+    ),
+)

@@ -1,0 +1,82 @@
+"""Build outgoing webhook messages from a page of stored events."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from hashlib import blake2b
+from secrets import token_hex
+
+import msgspec
+
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.feed.envelope import from_recorded
+from orderwright.application.outgoing_webhooks.event_types import EventType
+from orderwright.application.ports.outgoing_webhooks import Message
+from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
+
+VERSION = 1
+
+
+class MessageBuilder:
+    """Reads the orders and stock that payloads describe, in one batch per page."""
+
+    def __init__(self, events: EventStore, stock: StockStore) -> None:
+        self._events = events
+        self._stock = stock
+
+    def build(self, page: Sequence[RecordedEvent], types: Sequence[EventType]) -> Iterator[Message]:
+        """Yield the messages of these types, in order for each subject. An event always gets the same webhook ID."""
+        for recorded, state in (*self._with_orders(page), *self._with_stock(page)):
+            envelope = from_recorded(recorded)
+            subject = f"{envelope.warehouse} {envelope.sku}" if envelope.sku else envelope.order_id or ""
+            for kind in types:
+                if type(recorded.event) in kind.sources and (data := kind.build(envelope, state)) is not None:
+                    # The time distinguishes events that get the same position after a restore from backup.
+                    identity = f"{kind.name} {recorded.position} {recorded.recorded_at.timestamp()}"
+                    digest = blake2b(identity.encode(), digest_size=16).hexdigest()
+                    body = _body(kind.name, recorded.recorded_at, recorded.position, data)
+                    yield Message(f"msg_{digest}", kind.name, subject, body)
+
+    def _with_orders(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
+        """Pair each event of an order with the order's state just after it."""
+        events = [recorded for recorded in page if not _is_stock(recorded)]
+        if not events:
+            return
+        histories = defaultdict(list)
+        for recorded in self._events.read_orders(list({_order_id(recorded) for recorded in events})):
+            histories[_order_id(recorded)].append(recorded)
+        for recorded in events:
+            order_id = _order_id(recorded)
+            yield (
+                recorded,
+                view_of(order_id, [past for past in histories[order_id] if past.position <= recorded.position]),
+            )
+
+    def _with_stock(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
+        """Pair the last event of each stock stream with the current stock."""
+        latest = {recorded.stream: recorded for recorded in page if _is_stock(recorded)}
+        if not latest:
+            return
+        cache = StockCache(self._stock, self._events.now, save_snapshots=False)  # a reused cache could be stale
+        cache.read(latest)
+        for stream, (stock, _) in cache.book(latest).entries().items():
+            yield latest[stream], stock
+
+
+def build_test_message() -> Message:
+    """Build a `webhook.test` message, which has no data."""
+    return Message(f"msg_{token_hex(16)}", "webhook.test", "", _body("webhook.test", datetime.now(UTC), 0, {}))
+
+
+def _body(name: str, at: datetime, sequence: int, data: object) -> str:
+    body = {"type": name, "version": VERSION, "timestamp": at.astimezone(UTC), "sequence": sequence, "data": data}
+    return msgspec.json.encode(body).decode()
+
+
+def _is_stock(recorded: RecordedEvent) -> bool:
+    return recorded.stream.startswith("stock-")
+
+
+def _order_id(recorded: RecordedEvent) -> str:
+    return recorded.stream.partition("-")[2].partition("+")[0]

@@ -1,0 +1,67 @@
+"""Build the components that manage and send outgoing webhooks."""
+
+from ipaddress import ip_network
+from typing import TYPE_CHECKING
+
+from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.ports.outgoing_webhooks import OutgoingWebhookStore, WebhookClient
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap.coordination import Coordination
+from orderwright.entrypoints.bootstrap.storage import Storage
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from orderwright.application.outgoing_webhooks.manager import WebhookManager
+    from orderwright.workers.outgoing_webhooks.process import WebhookSender
+
+
+class OutgoingWebhooks:
+    """Factory for the components of outgoing webhooks."""
+
+    def __init__(self, settings: Settings, storage: Storage, coordination: Coordination) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._coordination = coordination
+
+    def store(self) -> OutgoingWebhookStore:
+        """Return the store of endpoints and deliveries."""
+        return self._storage.store().outgoing_webhooks
+
+    def manager(self) -> "WebhookManager":
+        """Create the operator interface."""
+        from orderwright.application.outgoing_webhooks.manager import WebhookManager
+
+        return WebhookManager(self.store(), self._storage.key_store, self._client_factory())
+
+    def sender(self, heartbeat: HeartbeatPort | None = None) -> "WebhookSender":
+        """Create the process that sends webhooks."""
+        from orderwright.application.outgoing_webhooks.messages import MessageBuilder
+        from orderwright.workers.outgoing_webhooks.endpoint_sender import SenderDependencies
+        from orderwright.workers.outgoing_webhooks.process import WebhookSender
+
+        events = self._storage.store()
+        dependencies = SenderDependencies(
+            store=self.store(),
+            open_feed=events.open_feed,
+            messages=MessageBuilder(events, events.stock),
+            open_client=self._client_factory(),
+            keys=self._storage.key_store(),
+            dead_letters=self._storage.dead_letters(),
+            retries=RetryPolicy(attempts=self._settings.webhook_attempts, cap_s=3_600.0),
+        )
+        leases = self._coordination.leases("webhook-sender")
+        return WebhookSender(dependencies, leases, heartbeat or NullHeartbeat(), self._settings.grace_s)
+
+    def _client_factory(self) -> "Callable[[str], WebhookClient]":
+        from orderwright.infrastructure.outgoing_webhook_client import HttpWebhookClient
+
+        try:
+            allowed = [ip_network(text) for text in self._settings.webhook_allowed_networks.split()]
+        except ValueError as error:
+            raise Misconfigured(
+                f"webhook_allowed_networks: {error}; list addresses or networks such as 10.1.0.0/16, separated by spaces"
+            ) from None
+        return lambda url: HttpWebhookClient(url, allowed)

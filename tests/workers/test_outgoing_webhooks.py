@@ -1,0 +1,299 @@
+"""Outgoing webhooks, from stored events to a real receiver."""
+
+import json
+from base64 import b64decode
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import replace
+from datetime import timedelta
+from threading import Event
+
+import psycopg
+import pytest
+from standardwebhooks import Webhook, WebhookVerificationError
+from typer.testing import CliRunner
+
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.doctor.outgoing_webhooks import examine
+from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.ports.dead_letters import Filter
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain import fulfillment, payment
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.values import Money, OrderLine
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard import application
+from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender
+from tests.entrypoints.web.dashboard.browser import Browser
+from tests.servers.webhook_receiver import WebhookReceiver
+from tests.support.shop import drive
+from tests.waiting import await_that
+
+OPERATOR = Operator(by="test", reason="the receiver is fixed")
+
+
+class Webhooks:
+    def __init__(self, runtime, database):
+        self.runtime = runtime
+        self.database = database
+        self.manager = runtime.outgoing_webhooks.manager()
+        self.sender = runtime.outgoing_webhooks.sender()
+        self.send = self.sender.run_until_idle
+
+    def add(self, *events, listening=True):
+        receiver = WebhookReceiver()
+        self.runtime.on_close(receiver.close)
+        _, receiver.secret = self.manager.add(receiver.url, events, actor="test")
+        return receiver.listen() if listening else receiver
+
+    def retry(self):
+        self.sql("UPDATE outgoing_webhook_deliveries SET due_at = now() RETURNING id")
+        self.send()
+
+    def sql(self, statement):
+        with psycopg.connect(self.database) as connection:
+            return connection.execute(statement).fetchall()
+
+    def dead_letter_states(self):
+        return [record.state for record in self.runtime.storage.dead_letters().page(Filter())]
+
+
+@pytest.fixture
+def webhooks(database, monkeypatch):
+    """Retries are due only after `retry`, and an open circuit breaker stays open until the next `send`."""
+    monkeypatch.setattr(RetryPolicy, "wait", lambda _self, _n, _random, floor: timedelta(seconds=floor or 600))
+    limits = replace(endpoint_breaker.LIMITS, open_s=600, open_cap_s=600, quiet_s=0)
+    monkeypatch.setattr(endpoint_breaker, "LIMITS", limits)
+    flags = {"broker_url": "memory://", "webhook_allowed_networks": "127.0.0.1", "webhook_attempts": "2"}
+    with Runtime(load({"database_url": database, **flags})[0]) as runtime:
+        yield Webhooks(runtime, database)
+
+
+@pytest.fixture
+def dead_lettered(shop, webhooks):
+    """A receiver that rejected a delivery until it became a dead letter, and that works again."""
+    receiver = webhooks.add("*")
+    receiver.respond = lambda _: 500
+    shop.place("A")
+    webhooks.send()
+    webhooks.retry()
+    receiver.respond = lambda _: 200
+    assert webhooks.dead_letter_states() == ["open"]
+    return receiver
+
+
+def append(shop, order_id, stream, event):
+    expected, meta = {stream: shop.view(order_id).versions[stream]}, Meta(command_id=type(event).__name__)
+    shop.store.append([AppendRequest(lock=order_id, expected=expected, events=[(stream, event)], meta=meta)])
+
+
+def test_order_events_arrive_signed_and_in_order(shop, webhooks):
+    shop.place("earlier")
+    receiver, order_id, sku = webhooks.add("order.*", "parcel.*", "payment.*"), encode_id("#7/é"), encode_id("a+b")
+    shop.receive(sku)
+    shop.place_lines(order_id, OrderLine(number=1, sku=sku, quantity=2, amount=900, line_id="L1"))
+    drive(shop, lambda: shop.closed(order_id), shop.worker())
+    webhooks.send()
+    view, events = shop.view(order_id), receiver.events()
+    data = {event["type"]: event["data"] for event in events}
+    assert sorted(data) == ["order.accepted", "order.closed", "parcel.delivered", "parcel.shipped", "payment.captured"]
+    assert events == sorted(events, key=lambda event: event["sequence"])
+    assert receiver.types("earlier") == []
+    assert data["parcel.shipped"] == {
+        "order_id": "#7/é",
+        "parcel": 1,
+        "warehouse": "north",
+        "carrier": view.fulfillments[1].carrier,
+        "tracking_number": view.fulfillments[1].tracking,
+        "lines": [{"line": 1, "line_id": "L1", "sku": "a+b", "quantity": 2}],
+    }
+    assert data["order.accepted"]["lines"] == data["parcel.shipped"]["lines"]
+    assert data["payment.captured"]["amount"] == data["order.accepted"]["total"] == view.order.placed.total.amount
+
+
+def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop, webhooks):
+    receiver = webhooks.add("order.held", "order.released", "order.cancelled")
+    shop.place("A")
+    for command in (HoldOrder("A", note="Test Customer called"), ReleaseOrder("A"), CancelOrder("A")):
+        shop.handler.execute(command, actor="test")
+    drive(shop, lambda: shop.closed("A"), shop.worker())
+    webhooks.send()
+    held, released, cancelled = (event["data"] for event in receiver.events())
+    assert held == {"order_id": "A", "reason": "OTHER", "holds": ["OTHER"]}
+    assert released["holds"] == []
+    assert (cancelled["reason"], cancelled["partial"]) == ("customer", False)
+
+
+def test_lost_parcel_and_refund_are_reported(shop, webhooks):
+    shop.receive()
+    shop.place_lines("A", OrderLine(number=1, sku="cup", quantity=1, amount=900))
+    drive(shop, lambda: shop.closed("A"), shop.worker())
+    receiver, at = webhooks.add("*"), shop.store.now()
+    refund = {"payment": "p", "reference": "re_1", "amount": Money(amount=5, currency="EUR"), "at": at}
+    append(shop, "A", "fulfillment-A+1", fulfillment.Undelivered(fate="lost", at=at))
+    append(shop, "A", "payment-A", payment.RefundedExternally(**refund))
+    append(shop, "A", "payment-A", payment.ExternalRefundFailed(**refund))
+    webhooks.send()
+    assert receiver.types("A") == ["parcel.lost", "payment.refunded", "payment.refund_failed"]
+    expected = {"order_id": "A", "amount": 5, "currency": "EUR", "reference": "re_1", "parcel": None}
+    assert receiver.events()[1]["data"] == expected
+
+
+def test_stock_changes_are_combined(shop, webhooks):
+    receiver = webhooks.add("stock.changed")
+    for quantities in ([1, 2], [4]):
+        for quantity in quantities:
+            shop.receive(quantity=quantity)
+        webhooks.send()
+    assert [(event["data"]["sku"], event["data"]["available"]) for event in receiver.events()] == [
+        ("cup", 3),
+        ("cup", 7),
+    ]
+
+
+def test_failure_delays_only_the_same_order(shop, webhooks):
+    receiver = webhooks.add("order.*")
+    receiver.respond = lambda event: 500 if event["data"]["order_id"] == "A" else 200
+    for order_id in "AB":
+        shop.place(order_id)
+        shop.handler.execute(HoldOrder(order_id), actor="test")
+    webhooks.send()
+    assert (len(receiver.requests), len(receiver.accepted)) == (3, 2)
+    receiver.respond = lambda _: 200
+    webhooks.retry()
+    assert receiver.types("A") == receiver.types("B") == ["order.accepted", "order.held"]
+    assert len({headers["webhook-id"] for _, headers in receiver.requests}) == 4
+
+
+def test_outage_opens_the_breaker_bounds_the_queue_and_loses_nothing(shop, webhooks, monkeypatch):
+    monkeypatch.setattr(endpoint_sender, "MAX_PENDING", 20)
+    receiver = webhooks.add("*", listening=False)
+    shop.place(*(f"A{number}" for number in range(20)))
+    webhooks.send()
+    shop.place("late")
+    webhooks.retry()
+    [status] = webhooks.manager.statuses()
+    assert (status.breaker, status.pending) == ("open", 20)
+    assert not any(delivery.failures for delivery in webhooks.manager.deliveries())
+    assert "10 minutes behind (cannot connect" in next(examine([replace(status, lag_s=600)])).why
+    receiver.listen()
+    webhooks.retry()
+    assert len(receiver.events()) == 21
+    assert webhooks.manager.statuses() == [replace(status, breaker="closed", last_error="", pending=0, lag_s=0)]
+
+
+def test_hanging_endpoint_does_not_delay_another(shop, webhooks):
+    hanging, healthy, done = webhooks.add("*"), webhooks.add("*"), Event()
+    hanging.respond = lambda _: done.wait(60) and 200
+    shop.place("A")
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(webhooks.sender.run)
+        try:
+            await_that(lambda: bool(hanging.requests))
+            shop.place("B")
+            await_that(lambda: len(healthy.accepted) == 2)
+            assert len(hanging.requests) == 1
+        finally:
+            done.set()
+            webhooks.sender.stop()
+    assert running.result()
+
+
+def test_rate_limit_delays_the_retry_without_counting(shop, webhooks):
+    receiver = webhooks.add("*")
+    receiver.respond, receiver.headers = lambda _: 429, {"Retry-After": "120"}
+    shop.place("A")
+    webhooks.send()
+    [delivery] = webhooks.manager.deliveries()
+    assert (delivery.failures, delivery.due_at - delivery.attempted_at) == (0, timedelta(seconds=120))
+
+
+def test_status_410_disables_the_endpoint_until_an_operator_enables_it(shop, webhooks):
+    receiver = webhooks.add("*")
+    receiver.respond = lambda _: 410
+    shop.place("A")
+    webhooks.send()
+    receiver.respond = lambda _: 200
+    shop.place("B")
+    webhooks.retry()
+    assert len(receiver.requests) == 1
+    assert "was disabled" in next(examine(webhooks.manager.statuses())).why
+    webhooks.manager.set_enabled(1, enabled=True, actor="test")
+    webhooks.send()
+    assert len(receiver.events()) == 2
+
+
+def test_dead_letter_can_be_retried_but_not_edited(webhooks, dead_lettered):
+    letters = webhooks.runtime.dead_letter_manager()
+    assert "outgoing webhook" in letters.advice(letters.get(1))
+    assert letters.dry_run([1])[0].would_run
+    with pytest.raises(CommandRefused, match="cannot be edited"):
+        letters.edit(1, b"{}", OPERATOR)
+    assert letters.retry([1], OPERATOR)[0].done
+    webhooks.send()
+    assert dead_lettered.types("A") == ["order.accepted"]
+
+
+def test_resending_from_the_dashboard_closes_the_dead_letter(webhooks, dead_lettered):
+    dashboard = application(webhooks.runtime)
+    admin = Browser(dashboard).open_startup_link(dashboard)
+    assert "order.accepted" in admin.page("/outgoing-webhooks?state=failed&endpoint=1&order=A").text
+    assert "No deliveries match" in admin.page("/outgoing-webhooks?order=B%00").text
+    assert "will be sent again" in admin.follow(admin.post("/outgoing-webhooks/resend/1"))
+    webhooks.send()
+    assert (len(dead_lettered.events()), webhooks.dead_letter_states()) == (1, ["obsolete"])
+    admin.post("/outgoing-webhooks/1", {"enabled": "no"})
+    assert "disabled webhook endpoint 1" in admin.page("/users").text
+
+
+@pytest.mark.usefixtures("dead_lettered")
+def test_pruning_keeps_open_dead_letters_and_removal_closes_them(shop, webhooks):
+    shop.place("B", "C")
+    webhooks.send()
+    for age, count, kept in ((timedelta(days=1), 1, ["C", "A"]), (timedelta(0), 10, ["A"])):
+        webhooks.runtime.outgoing_webhooks.store().prune(1, age, count)
+        assert [delivery.subject for delivery in webhooks.manager.deliveries()] == kept
+    webhooks.manager.remove(1, actor="test")
+    assert webhooks.dead_letter_states() == ["obsolete"]
+    assert webhooks.manager.deliveries() == webhooks.runtime.open_feed().subscriptions() == []
+
+
+def test_old_secret_signs_only_during_the_overlap_and_secrets_are_encrypted(webhooks):
+    receiver = webhooks.add("*")
+    second = webhooks.manager.rotate_secret(1, timedelta(hours=1), actor="test")
+    webhooks.manager.send_test(1)
+    assert receiver.events() == [Webhook(second).verify(*receiver.requests[0])]
+    stored = str(webhooks.sql("SELECT * FROM outgoing_webhook_endpoints"))
+    assert second[6:] not in stored
+    assert b64decode(second[6:]).hex() not in stored
+    webhooks.manager.rotate_secret(1, timedelta(0), actor="test")
+    webhooks.manager.send_test(1)
+    with pytest.raises(WebhookVerificationError):
+        Webhook(second).verify(*receiver.requests[1])
+
+
+def test_endpoint_is_managed_with_the_cli(shop, database, monkeypatch):
+    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+
+    def run(line):
+        environment = {"DATABASE_URL": database, "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1"}
+        return CliRunner().invoke(app, line.split(), env=environment, catch_exceptions=False)
+
+    with closing(WebhookReceiver().listen()) as receiver:
+        add = f"webhooks add {receiver.url} --json --event"
+        assert "matches no event type" in run(f"{add} order.shipped").stderr
+        receiver.secret = json.loads(run(f"{add} parcel.*").stdout)["secret"]
+        assert "another endpoint has this URL" in run(f"{add} order.*").stderr
+        run("webhooks update 1 --event order.*")
+        shop.place("A")
+        run("webhook-sender --until-idle")
+        [delivery] = json.loads(run("webhooks deliveries 1 --order A --json").stdout)
+        assert [delivery["body"]] == receiver.events()
+        assert "there is no webhook delivery 9" in run("webhooks resend 1 9").stderr
+        assert json.loads(run("webhooks list --json").stdout)[0]["pending"] == 0
+        receiver.respond = lambda _: 500
+        assert run("webhooks test 1").exit_code == 1

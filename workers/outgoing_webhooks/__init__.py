@@ -1,0 +1,1 @@
+"""The `webhook-sender` process, which delivers outgoing webhooks."""

@@ -1,0 +1,116 @@
+"""The main loop of `orderwright webhook-sender`.
+
+Each endpoint has its own thread and lease, so a slow endpoint cannot delay another, and a second process can take over
+after a crash. Without endpoints, the process does not read the event log.
+"""
+
+import time
+from contextlib import closing, suppress
+from datetime import timedelta
+from threading import Event, Thread
+
+import structlog
+
+from orderwright.application.feed.subscriptions import lease_name
+from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.ports.leases import LeaseLost, LeaseTaken
+from orderwright.application.ports.outgoing_webhooks import Endpoint
+from orderwright.application.support.heartbeat_probes import HeartbeatPort
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.workers.outgoing_webhooks.endpoint_sender import EndpointSender, SenderDependencies
+
+log = structlog.get_logger()
+
+RELOAD_INTERVAL_S = 1.0
+POLL_INTERVAL_S = 0.25
+ERROR_DELAY_S = 10.0
+PRUNE_INTERVAL_S = 300.0
+HISTORY_AGE = timedelta(days=30)
+HISTORY_COUNT = 100_000
+
+
+class WebhookSender:
+    """Sends the webhooks of every enabled endpoint whose lease it can acquire."""
+
+    def __init__(
+        self, dependencies: SenderDependencies, leases: LeaseManager, heartbeat: HeartbeatPort, grace_s: float
+    ) -> None:
+        self._dependencies = dependencies
+        self._leases = leases
+        self._heartbeat = heartbeat
+        self._grace_s = grace_s
+        self._enabled: dict[int, Endpoint] = {}
+        self._threads: dict[int, Thread] = {}
+        self._prune_at = 0.0
+        self._stopping = Event()
+
+    def run(self) -> bool:
+        """Send until `stop` is called. Return whether the requests in progress finished in time."""
+        while not self._stopping.is_set():
+            try:
+                self._reload()
+                self._start_threads()
+                self._heartbeat.beat(reached=True)
+            except StoreUnavailable as error:
+                log.warning("the webhook sender is waiting for the database", reason=error.reason)
+                self._heartbeat.beat(reached=False)
+            self._stopping.wait(RELOAD_INTERVAL_S)
+        deadline = time.monotonic() + self._grace_s
+        for thread in self._threads.values():
+            thread.join(max(0.0, deadline - time.monotonic()))
+        return not any(thread.is_alive() for thread in self._threads.values())
+
+    def run_until_idle(self) -> None:
+        """Send what is due, one endpoint at a time. Raises `LeaseTaken` if another sender is running."""
+        self._reload()
+        for endpoint in self._enabled.values():
+            self._send(endpoint, until_idle=True)
+
+    def stop(self) -> None:
+        self._stopping.set()
+
+    def _reload(self) -> None:
+        endpoints = self._dependencies.store.endpoints()
+        self._enabled = {endpoint.id: endpoint for endpoint in endpoints if endpoint.enabled}
+        if time.monotonic() >= self._prune_at:
+            self._prune_at = time.monotonic() + PRUNE_INTERVAL_S
+            for endpoint in endpoints:
+                self._dependencies.store.prune(endpoint.id, HISTORY_AGE, HISTORY_COUNT)
+
+    def _start_threads(self) -> None:
+        self._threads = {key: thread for key, thread in self._threads.items() if thread.is_alive()}
+        for key, endpoint in self._enabled.items():
+            if key not in self._threads:
+                self._threads[key] = Thread(
+                    target=self._serve, args=[endpoint], name=endpoint.subscription, daemon=True
+                )
+                self._threads[key].start()
+
+    def _serve(self, endpoint: Endpoint) -> None:
+        """Run an endpoint's thread. When it ends, the main loop starts another."""
+        try:
+            with suppress(LeaseTaken):
+                self._send(endpoint, until_idle=False)
+        except (LeaseLost, StoreUnavailable) as error:
+            log.warning("sending webhooks was interrupted", name=endpoint.subscription, reason=str(error))
+        except Exception:  # an unreadable event or secret must not stop the other endpoints
+            log.exception("sending webhooks failed", name=endpoint.subscription)
+            self._stopping.wait(ERROR_DELAY_S)
+
+    def _send(self, endpoint: Endpoint, *, until_idle: bool) -> None:
+        """Send until the process stops or the endpoint changes."""
+        with (
+            self._leases.hold(lease_name(endpoint.subscription), outside=True) as lease,
+            closing(EndpointSender(endpoint, lease, self._dependencies)) as sender,
+        ):
+            while sender.active and not self._stopping.is_set() and self._enabled.get(endpoint.id) == endpoint:
+                next_poll = time.monotonic() + POLL_INTERVAL_S
+                progressed = sender.enqueue()
+                while sender.send():
+                    progressed = True
+                    if time.monotonic() > next_poll:
+                        break
+                if not until_idle:
+                    self._stopping.wait(max(0.0, next_poll - time.monotonic()))
+                elif not progressed:
+                    return
