@@ -9,7 +9,7 @@ _TITLES = {
     "discarded letters": "discarded dead letters",
     "event rights": "event privileges",
     "held money": "open authorizations",
-    "hints": "webhooks",
+    "hints": "incoming webhooks",
     "oldest run": "oldest job",
     "orphans": "orphaned jobs",
     "parcels under way": "parcels in transit",

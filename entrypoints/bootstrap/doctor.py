@@ -7,6 +7,7 @@ from orderwright.application.doctor import (
     encryption,
     etcd,
     full_scan,
+    incoming_webhooks,
     installation,
     job_queue,
     orders,
@@ -16,7 +17,6 @@ from orderwright.application.doctor import (
     read_models,
     runtime_settings,
     stalled_allocation,
-    webhooks,
 )
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.queries import attention_health_findings
@@ -60,7 +60,7 @@ def health_checks(
         outbox=lambda: outbox.examine(storage.outbox()),
         encryption=lambda: _encryption(storage, embedded=embedded),
         guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
-        webhooks=lambda: webhooks.examine(runtime.webhooks.inbox()),
+        webhooks=lambda: incoming_webhooks.examine(runtime.webhooks.inbox()),
         outgoing_webhooks=lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
         orders=lambda: orders.examine(
             storage.store(),

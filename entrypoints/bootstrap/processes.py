@@ -47,7 +47,7 @@ def step_worker(
     if Step.AUTHORIZE in steps:  # step lists written for earlier releases do not name `sync`
         steps.add(Step.SYNC)
     if gateways is None and runtime.settings.payment_service == "stripe" and Step.SYNC in steps:
-        from orderwright.entrypoints.bootstrap.webhook_processor import inbox_processor
+        from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_processor
 
         inbox = inbox_processor(runtime, poll_provider=True)
     gateways = gateways or runtime.gateway.router(runtime.storage.store().payment_bindings)

@@ -16,6 +16,7 @@ from orderwright.entrypoints.bootstrap.broker_admin import BrokerAdmin
 from orderwright.entrypoints.bootstrap.coordination import Coordination
 from orderwright.entrypoints.bootstrap.dead_letters import dead_letter_manager
 from orderwright.entrypoints.bootstrap.external_services import Gateway
+from orderwright.entrypoints.bootstrap.incoming_webhooks import Webhooks
 from orderwright.entrypoints.bootstrap.maintenance import Maintenance
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring
@@ -24,7 +25,6 @@ from orderwright.entrypoints.bootstrap.privacy import Customers
 from orderwright.entrypoints.bootstrap.queries import Queries
 from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.storage import Storage
-from orderwright.entrypoints.bootstrap.webhooks import Webhooks
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager

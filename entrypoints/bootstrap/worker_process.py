@@ -33,7 +33,7 @@ from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.worker import StepWorker
 
 if TYPE_CHECKING:
-    from orderwright.workers.webhooks.inbox import InboxProcessor
+    from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
 POLL_INTERVAL_S = 5.0  # every publisher to these queues sends a notification, so polling can be infrequent
 

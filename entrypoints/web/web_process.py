@@ -13,9 +13,9 @@ from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.application.support.trace_context import use_traceparent
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, Address, Server
-from orderwright.entrypoints.web.webhooks import create_webhooks
 
 if TYPE_CHECKING:
     from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment

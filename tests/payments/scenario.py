@@ -22,8 +22,8 @@ from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
-from orderwright.workers.webhooks.inbox import InboxProcessor
-from orderwright.workers.webhooks.missed_event_polling import catch_up
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
+from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 from tests.domain.examples import an_order
 from tests.payments.oracle import PRICES, SHIPPING, Loss, Oracle
 from tests.payments.storage import ORDER, Bindings, Inbox

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
+from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import (
     AuthorizePayment,

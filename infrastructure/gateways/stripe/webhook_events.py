@@ -10,7 +10,7 @@ from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from orderwright.application.ports.webhooks import WebhookEvent
+from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused, UndecodableMessage

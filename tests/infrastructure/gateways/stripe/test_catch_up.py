@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from orderwright.domain.errors import Transient
-from orderwright.workers.webhooks.inbox import InboxProcessor
-from orderwright.workers.webhooks.missed_event_polling import catch_up
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
+from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 from tests.infrastructure.gateways.stripe.stripe_shop import TOTAL, StripeShop
 from tests.support.shop import drive
 

@@ -17,7 +17,7 @@ from orderwright.application.commands.payments import (
     SyncAfterWebhook,
 )
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.webhooks import SERVICES, WebhookEvent
+from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id

@@ -13,9 +13,9 @@ import structlog
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.ports.webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
+from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
 from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
-from orderwright.entrypoints.web.webhooks.signature import InvalidSignature, verify_signature
+from orderwright.entrypoints.web.incoming_webhooks.signature import InvalidSignature, verify_signature
 
 if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication

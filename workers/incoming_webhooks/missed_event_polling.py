@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 from typing import Protocol
 
-from orderwright.application.ports.webhooks import WebhookEvent
+from orderwright.application.ports.incoming_webhooks import WebhookEvent
 
 POLL_INTERVAL = timedelta(minutes=1)
 OVERLAP = timedelta(minutes=5)

@@ -2,8 +2,8 @@
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.entrypoints.bootstrap.runtime import Runtime
-from orderwright.workers.webhooks.inbox import InboxProcessor
-from orderwright.workers.webhooks.missed_event_polling import catch_up
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
+from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 
 
 def inbox_processor(runtime: Runtime, *, poll_provider: bool = False) -> InboxProcessor:

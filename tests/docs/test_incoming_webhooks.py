@@ -12,7 +12,7 @@ from orderwright.infrastructure.gateways.stripe.client import VERSION
 from orderwright.infrastructure.gateways.stripe.webhook_events import EVENT_TYPES, parse_webhook
 from tests.docs.page import Page, run_script
 
-PAGE = Page("docs/how-to/webhooks.md")
+PAGE = Page("docs/how-to/incoming-webhooks.md")
 
 
 def free_port() -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.webhooks import WebhookCounts
+from orderwright.application.ports.incoming_webhooks import WebhookCounts
 
 
 class InboxStatus(Protocol):

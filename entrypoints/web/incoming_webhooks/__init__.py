@@ -7,12 +7,17 @@ change later.
 
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.webhooks import WebhookEvent
+from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.webhook_processor import inbox_processor
-from orderwright.entrypoints.web.webhooks.endpoints import Endpoint, application, service_endpoint, stripe_endpoint
-from orderwright.workers.webhooks.inbox import InboxProcessor
+from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_processor
+from orderwright.entrypoints.web.incoming_webhooks.endpoints import (
+    Endpoint,
+    application,
+    service_endpoint,
+    stripe_endpoint,
+)
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
 if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication
@@ -29,7 +34,7 @@ def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor
         endpoints["/services"] = service_endpoint(secrets)
     if not endpoints:
         raise Misconfigured(
-            "webhooks require stripe_webhook_secret or service_token to verify signatures (docs/how-to/webhooks.md)"
+            "webhooks require stripe_webhook_secret or service_token to verify signatures (docs/how-to/incoming-webhooks.md)"
         )
     inbox, processor = runtime.webhooks.inbox(), inbox_processor(runtime)
 

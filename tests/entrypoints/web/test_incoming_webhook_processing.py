@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from orderwright.application.commands.payments import RefundOrder
-from orderwright.application.ports.webhooks import WebhookEvent
+from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap.doctor import health_checks
@@ -21,7 +21,7 @@ from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
-from orderwright.workers.webhooks.inbox import PAYMENT_STEPS
+from orderwright.workers.incoming_webhooks.inbox import PAYMENT_STEPS
 from tests.domain.examples import CUPS, an_order
 from tests.entrypoints.web.conftest import Web
 from tests.infrastructure.postgres.projections import helpers as projections
