@@ -119,9 +119,10 @@ EVENT_TYPES = (
     EventType("order.released", "One hold of an order was released.", (order.HoldReleased,), _hold),
     EventType("order.cancelled", "Some or all units were cancelled.", (order.LinesCancelled,), _cancelled),
     EventType("order.closed", "An order is complete. Refunds can still follow.", (order.OrderClosed,), _closed),
+    EventType("parcel.ready_for_pickup", "A store pickup can be collected.", (fulfillment.ReadyForPickup,), _parcel),
     EventType(
         "parcel.shipped",
-        "A parcel left the warehouse, or digital goods were released.",
+        "A parcel left the warehouse or was collected, or digital goods were released.",
         (fulfillment.HandedOver, fulfillment.SentAnyway),
         _parcel,
     ),
