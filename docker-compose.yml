@@ -13,6 +13,8 @@ x-settings: &settings
   ORDERWRIGHT_GATEWAY_URL: ${GATEWAY_URL:-http+insecure://simulator:8077}
   ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS: ${WEBHOOK_ALLOWED_NETWORKS:-}
   ORDERWRIGHT_LOG_LEVEL: ${LOG_LEVEL:-info}
+  ORDERWRIGHT_METRICS_ADDRESS: ${METRICS_ADDRESS:-}
+  ORDERWRIGHT_OTLP_ENDPOINT: ${OTLP_ENDPOINT:-}
 
 x-orderwright: &orderwright
   image: ${ORDERWRIGHT_IMAGE:-orderwright} # built by `secrets`, which starts first
@@ -130,6 +132,13 @@ services:
     healthcheck: {disable: true}
     depends_on:
       rabbitmq: {condition: service_healthy}
+
+  # Pipeline metrics for Prometheus. See docs/operations/monitoring.md.
+  metrics:
+    <<: *role
+    profiles: [monitoring]
+    command: [web, --serve, metrics, --host, 0.0.0.0, --port, "9460"]
+    environment: *settings
 
   # For operators: `docker compose run --rm cli ...`. Not started by `up`.
   cli:

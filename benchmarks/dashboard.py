@@ -226,11 +226,19 @@ def _copies() -> Composed:
 
 
 @contextmanager
-def dashboard_process(dsn: str) -> Iterator[tuple[int, int]]:
-    """Start the dashboard in a subprocess and yield its port and process ID."""
+def dashboard_process(dsn: str, component: str = "dashboard") -> Iterator[tuple[int, int]]:
+    """Start `orderwright web` in a subprocess and yield its port and process ID."""
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
         port = Path(directory, "port")
-        command = [sys.executable, "-m", "orderwright", "web", "--serve=dashboard", "--port=0", f"--port-file={port}"]
+        command = [
+            sys.executable,
+            "-m",
+            "orderwright",
+            "web",
+            f"--serve={component}",
+            "--port=0",
+            f"--port-file={port}",
+        ]
         environment = os.environ | {"DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": "memory://"}
         with subprocess.Popen(
             command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL

@@ -1,6 +1,6 @@
 """Report a worker's commits and external calls to metrics and tracing, both of which are optional."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -20,6 +20,8 @@ class WorkerMetrics(Protocol):
     def record_commit(self, results: Sequence[AdvanceResult], elapsed_s: float) -> None: ...
 
     def record_call(self, step: Step, outcome: str, elapsed_s: float) -> None: ...
+
+    def export_limits(self, limits: Callable[[], Mapping[str, int]]) -> None: ...
 
 
 class WorkerTracer(Protocol):

@@ -76,6 +76,8 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
         prepare=gateways.prepare,
         cooperative_services=cooperative_services,
     )
+    if telemetry.metrics:
+        telemetry.metrics.export_limits(worker.calls.limits)
 
     def apply_settings(effective: EffectiveSettings) -> None:
         breakers.set_limits(breaker_limits(effective.settings))

@@ -4,9 +4,10 @@ Every series is created at startup. This bounds the labels, and lets `rate()` se
 """
 
 import collections
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 
-from prometheus_client import CollectorRegistry, Counter, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 from orderwright.application.engine.order_runner import AdvanceResult
 from orderwright.application.engine.telemetry import CALL_OUTCOMES, JOB_OUTCOMES, job_outcomes
@@ -32,6 +33,9 @@ class PrometheusWorkerMetrics:
         calls = counter("calls_total", "Calls to external services.", "service", "step", "outcome")
         durations = histogram("call_duration_seconds", "Duration of calls to external services.", "service", "step")
         self._batches = histogram("batch_duration_seconds", "Time to load, process and commit a batch of orders.")
+        self._limits = Gauge(
+            "orderwright_concurrency_limit", "Maximum concurrent calls of this worker.", ["service"], registry=registry
+        )
         self._jobs = {(step, outcome): jobs.labels(step, outcome) for step in Step for outcome in JOB_OUTCOMES}
         self._events = {kind: events.labels(name) for name, kind in EVENT_TYPES.items()}
         self._durations = {step: durations.labels(service, step) for step, service in DEPENDENCY.items()}
@@ -40,6 +44,11 @@ class PrometheusWorkerMetrics:
             for step, service in DEPENDENCY.items()
             for outcome in CALL_OUTCOMES
         }
+
+    def export_limits(self, limits: Callable[[], Mapping[str, int]]) -> None:
+        """Read the concurrency limit of each service during every scrape."""
+        for service in limits():
+            self._limits.labels(service).set_function(partial(lambda name: limits()[name], service))
 
     def record_commit(self, results: Sequence[AdvanceResult], elapsed_s: float) -> None:
         """Count the batch first, because each increment takes a lock."""

@@ -1,7 +1,9 @@
 """Static checks of the Kubernetes manifests: schemas, references, commands and settings. No cluster is required."""
 
+import os
 import shutil
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -23,7 +25,7 @@ from tests.deploy.manifests import (
 
 DOCUMENTS = base()
 WITH_PODS = [document for document in DOCUMENTS if document["kind"] in PODS]
-ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender"}
+ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "metrics"}
 
 
 def name_of(document: dict[str, Any]) -> str:
@@ -176,3 +178,20 @@ def test_kustomize_emulation_matches_kubectl() -> None:
         assert real["initContainers"] == emulated["initContainers"]
         assert {item["name"]: item for item in real["volumes"]} == {item["name"]: item for item in emulated["volumes"]}
         assert real["terminationGracePeriodSeconds"] == emulated["terminationGracePeriodSeconds"]
+
+
+@pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
+def test_the_monitoring_component_exposes_every_role(tmp_path: Path) -> None:
+    root = os.path.relpath(BASE.parent, tmp_path)
+    overlay = {"resources": [f"{root}/base"], "components": [f"{root}/components/monitoring"]}
+    (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(overlay))
+    output = subprocess.check_output(["kubectl", "kustomize", tmp_path], timeout=60)
+    rendered = {name_of(document): document for document in yaml.safe_load_all(output)}
+    assert rendered["ConfigMap-orderwright"]["data"]["ORDERWRIGHT_METRICS_ADDRESS"] == "0.0.0.0:9461"
+    assert rendered["Deployment-orderwright-metrics"]["spec"]["replicas"] == 1
+    for role in ROLES:
+        *_, container = containers(rendered[f"Deployment-orderwright-{role}"])
+        assert [port["containerPort"] for port in container["ports"]] == ([9461, 9460] if role == "metrics" else [9461])
+    pytest.importorskip("kubernetes_validate").validate(
+        rendered["NetworkPolicy-orderwright-monitoring"], "1.31", strict=True
+    )

@@ -22,10 +22,16 @@ _lock_files: list[int] = []  # descriptors that stay open and locked until the p
 
 def reserve_port() -> int:
     """Reserve and return a free port on 127.0.0.1."""
+    return reserve_ports(1)[0]
+
+
+def reserve_ports(count: int) -> range:
+    """Reserve and return consecutive free ports on 127.0.0.1."""
     for _ in range(ATTEMPTS):
-        port = MIN_PORT + secrets.randbelow(_port_limit() - MIN_PORT)
-        if _is_free(port) and _claim(port):
-            return port
+        first = MIN_PORT + secrets.randbelow(_port_limit() - MIN_PORT - count)
+        ports = range(first, first + count)
+        if all(_is_free(port) and _claim(port) for port in ports):
+            return ports
     raise RuntimeError("no port is free")
 
 

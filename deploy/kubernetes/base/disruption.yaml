@@ -11,6 +11,15 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
+  name: orderwright-metrics
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/component: metrics}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
   name: orderwright-relay
 spec:
   maxUnavailable: 1

@@ -18,6 +18,7 @@ resources:
   - intake.yaml
   - keeper.yaml
   - webhook-sender.yaml
+  - metrics.yaml
   - disruption.yaml
   - network.yaml
   - scaling.yaml
