@@ -4,9 +4,11 @@ import re
 from contextlib import ExitStack
 
 import pytest
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from tests.deploy.monitoring_files import DASHBOARD_QUERIES, RULES
 from tests.e2e.program import ROOT, order_file
+from tests.faults.proxy import Proxy
 from tests.servers.ports import reserve_ports
 from tests.servers.prometheus import promtool, require_prometheus, running_prometheus, scrape
 from tests.waiting import await_that
@@ -75,3 +77,16 @@ def check_exported_metrics(responses):
     manual = (ROOT / "docs/operations/monitoring.md").read_text()
     exported = re.findall(r"# TYPE (orderwright_\w+)", "".join(responses))
     assert set(exported) == set(re.findall(r"\| `(orderwright_\w+)` \|", manual))
+
+
+def test_the_pipeline_metrics_report_a_database_outage_and_recover(program, database):
+    server, [port] = conninfo_to_dict(database), reserve_ports(1)
+    with Proxy(str(server["host"]), int(str(server["port"]))) as proxy:
+        dsn = make_conninfo(database, host="127.0.0.1", port=proxy.port)
+        with program.running("web", "--serve=metrics", f"--port={port}", DATABASE_URL=dsn) as web:
+            web.await_output("listening")
+            proxy.refuse()
+            proxy.reset()
+            assert re.findall(r"(?m)^\w.*", scrape(port)) == ["orderwright_database_up 0.0"]
+            proxy.heal()
+            await_that(lambda: "orderwright_database_up 1" in scrape(port), interval_s=0.2)

@@ -25,6 +25,8 @@ from tests.application.projections.histories import generate_history, store_even
 from tests.e2e.program import Program, order_file
 from tests.infrastructure.postgres.projections.helpers import catch_up, execute, row_versions
 from tests.infrastructure.postgres.stores import make_key_store
+from tests.servers.ports import reserve_port
+from tests.servers.prometheus import scrape
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -304,3 +306,12 @@ def test_login_without_privileges_waits_for_grants(logins: Logins, database: str
         migrate.wait(logins["writer"], timeout_s=0)
     grants.grant(database, {"writer": writer})
     migrate.wait(logins["writer"], timeout_s=0)
+
+
+def test_reader_can_serve_the_pipeline_metrics(shared_logins: Logins, tmp_path: Path) -> None:
+    port = reserve_port()
+    program = Program(tmp_path, {"DATABASE_URL": shared_logins["reader"]})
+    with program.running("web", "--serve=metrics", f"--port={port}") as web:
+        web.await_output("listening")
+        assert "orderwright_database_up 1" in scrape(port), web.log.read_text()
+        assert "warning" not in web.stop().err
