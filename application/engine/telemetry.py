@@ -32,7 +32,7 @@ class WorkerTracer(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Telemetry:
-    """The worker's instrumentation. Thread-safe."""
+    """The worker's instrumentation. Any thread may report calls, but only the worker loop reports commits."""
 
     metrics: WorkerMetrics | None = None
     tracer: WorkerTracer | None = None

@@ -7,6 +7,7 @@ import msgspec
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError
 
+from orderwright.application.support.trace_context import trace_headers
 from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.api.problems import Problem, to_error
@@ -56,7 +57,7 @@ class HttpTransport:
                 operation.method,
                 f"{self._prefix}{path}?{urlencode(parameters, doseq=True)}".removesuffix("?"),
                 body=request.body or None,
-                headers={**self._headers, "Idempotency-Key": key} if key else self._headers,
+                headers=self._headers | trace_headers() | ({"Idempotency-Key": key} if key else {}),
                 redirect=False,
                 timeout=urllib3.Timeout(total=max(0.001, deadline - time.monotonic())),
             )

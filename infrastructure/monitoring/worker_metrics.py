@@ -36,6 +36,7 @@ class PrometheusWorkerMetrics:
         self._limits = Gauge(
             "orderwright_concurrency_limit", "Maximum concurrent calls of this worker.", ["service"], registry=registry
         )
+        self._finished_calls: collections.deque[tuple[Step, str, float]] = collections.deque()
         self._jobs = {(step, outcome): jobs.labels(step, outcome) for step in Step for outcome in JOB_OUTCOMES}
         self._events = {kind: events.labels(name) for name, kind in EVENT_TYPES.items()}
         self._durations = {step: durations.labels(service, step) for step, service in DEPENDENCY.items()}
@@ -53,6 +54,7 @@ class PrometheusWorkerMetrics:
     def record_commit(self, results: Sequence[AdvanceResult], elapsed_s: float) -> None:
         """Count the batch first, because each increment takes a lock."""
         self._batches.observe(elapsed_s)
+        self._flush_calls()
         jobs = [(key.step, outcome) for result in results for key, outcome in job_outcomes(result)]
         for labels, count in collections.Counter(jobs).items():
             self._jobs[labels].inc(count)
@@ -61,5 +63,12 @@ class PrometheusWorkerMetrics:
             self._events[kind].inc(count)
 
     def record_call(self, step: Step, outcome: str, elapsed_s: float) -> None:
-        self._calls[step, outcome].inc()
-        self._durations[step].observe(elapsed_s)
+        """Buffer the call until the commit of its response. Updating the metrics in bulk costs much less CPU time."""
+        self._finished_calls.append((step, outcome, elapsed_s))
+
+    def _flush_calls(self) -> None:
+        calls = [self._finished_calls.popleft() for _ in range(len(self._finished_calls))]
+        for labels, count in collections.Counter([call[:2] for call in calls]).items():
+            self._calls[labels].inc(count)
+        for step, _, elapsed_s in calls:
+            self._durations[step].observe(elapsed_s)

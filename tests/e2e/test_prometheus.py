@@ -81,7 +81,7 @@ def check_exported_metrics(responses):
 
 def test_the_pipeline_metrics_report_a_database_outage_and_recover(program, database):
     server, [port] = conninfo_to_dict(database), reserve_ports(1)
-    with Proxy(str(server["host"]), int(str(server["port"]))) as proxy:
+    with Proxy("127.0.0.1", int(str(server["port"]))) as proxy:
         dsn = make_conninfo(database, host="127.0.0.1", port=proxy.port)
         with program.running("web", "--serve=metrics", f"--port={port}", DATABASE_URL=dsn) as web:
             web.await_output("listening")

@@ -3,13 +3,15 @@
 import json
 from contextlib import ExitStack
 
+import psycopg
 import pytest
 from opentelemetry.sdk.trace import TracerProvider
 
-from orderwright import OrderProducer
+from orderwright import Client, OrderProducer, outbox
 from tests.e2e.program import order_file, order_line
 from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.servers.otlp import otlp_receiver
+from tests.servers.ports import reserve_port
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -28,12 +30,20 @@ def test_traces_continue_from_every_entry_point(program, simulator, database, tm
             "ORDERWRIGHT_OTLP_ENDPOINT": receiver.url,
             "OTEL_BSP_SCHEDULE_DELAY": "100",
         }
-        program.environment |= {**settings, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
+        program.environment |= {**settings, "ORDERWRIGHT_GATEWAY_URL": simulator.url, "ORDERWRIGHT_OUTBOX_URL": database}
         monkeypatch.chdir(tmp_path)
         for name, value in settings.items():
             monkeypatch.setenv(name, value)
+        shop = stack.enter_context(psycopg.connect(database, autocommit=True))
+        outbox.create_table(shop)
         processes = [stack.enter_context(program.running(role)) for role in ("intake", "relay")]
+        token, port = program.call("tokens", "create", "shop", "--scope=submit").out.strip(), reserve_port()
+        processes.append(stack.enter_context(program.running("web", "--serve=api", f"--port={port}")))
+        processes[-1].await_output("listening")
         submitters = {
+            "client": stack.enter_context(Client.connect()).submit,
+            "http": stack.enter_context(Client.connect(f"http://127.0.0.1:{port}", token=token)).submit,
+            "outbox": lambda order: outbox.submit(shop, order),
             "producer": stack.enter_context(OrderProducer.connect()).submit,
             "queue": stack.enter_context(OrderProducer.connect("pgmq://")).submit,
         }
