@@ -25,6 +25,7 @@ def metrics_application(runtime: Runtime) -> "WSGIApplication":
             attention=attention.counts(),
             projections=projections.status(None),
             incoming_webhook_lag_s=store.webhooks.lag_s(),
+            webhook_endpoints=store.outgoing_webhooks.statuses(),
         )
 
     registry = CollectorRegistry()

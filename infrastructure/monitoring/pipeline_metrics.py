@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
+from orderwright.application.ports.outgoing_webhooks import EndpointStatus
 from orderwright.application.projections.read_models import ProjectionStatus
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.errors import OrderwrightError
@@ -36,6 +37,7 @@ class PipelineState:
     attention: Mapping[Kind, int]
     projections: Sequence[ProjectionStatus]
     incoming_webhook_lag_s: float
+    webhook_endpoints: Sequence[EndpointStatus]
 
 
 class PipelineCollector(Collector):
@@ -101,7 +103,15 @@ def _projections(state: PipelineState) -> Iterator[Metric]:
 
 def _webhooks(state: PipelineState) -> Iterator[Metric]:
     incoming = [(state.incoming_webhook_lag_s,)]
+    endpoints = [(str(endpoint.id), endpoint) for endpoint in state.webhook_endpoints]  # URLs can contain secrets
+    lags = [(label, endpoint.lag_s) for label, endpoint in endpoints]
+    enabled = [(label, endpoint.enabled) for label, endpoint in endpoints]
+    counts = [(label, "pending", endpoint.pending) for label, endpoint in endpoints]
+    counts += [(label, "failed", endpoint.failed) for label, endpoint in endpoints]
     yield _gauge("incoming_webhook_lag_seconds", "Age of the oldest unprocessed incoming webhook.", "", incoming)
+    yield _gauge("outgoing_webhook_lag_seconds", "Age of the oldest undelivered event.", "endpoint_id", lags)
+    yield _gauge("outgoing_webhook_enabled", "Whether the endpoint is enabled.", "endpoint_id", enabled)
+    yield _gauge("outgoing_webhook_deliveries", "Undelivered webhooks.", "endpoint_id state", counts)
 
 
 def _gauge(name: str, description: str, labels: str, rows: Iterable[tuple[*tuple[str, ...], float]]) -> Metric:

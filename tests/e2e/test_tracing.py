@@ -30,7 +30,11 @@ def test_traces_continue_from_every_entry_point(program, simulator, database, tm
             "ORDERWRIGHT_OTLP_ENDPOINT": receiver.url,
             "OTEL_BSP_SCHEDULE_DELAY": "100",
         }
-        program.environment |= {**settings, "ORDERWRIGHT_GATEWAY_URL": simulator.url, "ORDERWRIGHT_OUTBOX_URL": database}
+        program.environment |= {
+            **settings,
+            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+            "ORDERWRIGHT_OUTBOX_URL": database,
+        }
         monkeypatch.chdir(tmp_path)
         for name, value in settings.items():
             monkeypatch.setenv(name, value)
