@@ -76,7 +76,7 @@ class StepPaused(Unavailable):
 
 
 class RateLimited(Transient):
-    """The service rejected the request with a rate limit, without processing it. All workers back off."""
+    """The service rejected the request with a rate limit, without processing it. Workers back off."""
 
 
 class OutcomeUnknown(Transient):

@@ -32,6 +32,7 @@ class Checks:
     projections: Check
     order_rows: Check
     job_queue: Check
+    bottleneck: Check
     planning: Check
     outbox: Check
     encryption: Check
@@ -71,6 +72,7 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
     yield from _run_check("projections", checks.projections)
     yield from _run_check(read_models.CHECK, checks.order_rows)
     yield from _run_check("work", checks.job_queue)
+    yield from _run_check("bottleneck", checks.bottleneck)
     yield from _run_check("planning", checks.planning)
     yield from _run_check("outbox", checks.outbox, "check outbox_url and your application's database")
     yield from _run_check("master key", checks.encryption)

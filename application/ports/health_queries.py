@@ -7,8 +7,19 @@ from typing import Literal, NamedTuple, Protocol
 from orderwright.domain.process.jobs import RunKey, Step
 
 PoolerStatus = Literal["none", "passed by", "in the way"]
+LimitCause = Literal["setting", "ceiling", "growing", "latency", "rejections", "failures", "worker"]
+"""The reason why a concurrency limit is not higher."""
 HTTP_API_ROLES = ("anon", "authenticated")
 """The roles under which Supabase runs requests from the internet."""
+
+
+class SaturatedService(NamedTuple):
+    """A service whose calls wait in one worker because they have reached the concurrency limit."""
+
+    service: str
+    limit: int
+    wait_s: float
+    cause: LimitCause
 
 
 class ServerInfo(NamedTuple):
@@ -113,6 +124,7 @@ class JobDiagnosis(Protocol):
     def blocker(self) -> tuple[int, str] | None: ...
     def holder(self, holder: int) -> str: ...
     def processes(self) -> list[str]: ...
+    def saturated_services(self) -> list[SaturatedService]: ...
 
 
 class OrderDiagnosis(Protocol):

@@ -5,10 +5,13 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from orderwright.application.breakers.operator_actions import BreakerView
+from orderwright.application.doctor.bottleneck import Bottleneck, find_bottleneck
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
+from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.projections.read_models import ProjectionStatus, Rate, ReadModels
+from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.process.jobs import StepQueueStats
 
@@ -28,18 +31,21 @@ class PipelineOverview:
     dead_letters: int
     breakers: Sequence[BreakerView]
     stall: Stall | None
+    bottleneck: Bottleneck | None
 
 
 class PipelineQuery:
     """Caches its expensive parts for a few seconds, because every open dashboard polls it."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - one argument per data source
         self,
         *,
         store: QueryStore,
         models: ReadModels,
         dead_letters: DeadLetterStore,
         breakers: Callable[[], Sequence[BreakerView]],
+        saturated: Callable[[], Sequence[SaturatedService]],
+        live: Callable[[], EffectiveSettings],
         projections: Callable[[], Sequence[ProjectionStatus]],
         stall: Callable[[], Stall | None],
     ) -> None:
@@ -50,6 +56,9 @@ class PipelineQuery:
         self._breakers = TtlCache(SHORT_TTL_S, breakers)
         self._projections = TtlCache(LONG_TTL_S, projections)
         self._stall = stall
+        self.bottleneck = TtlCache(
+            LONG_TTL_S, lambda: find_bottleneck(self._steps(), saturated(), self._breakers(), live())
+        )
 
     def overview(self, *, minutes: int) -> PipelineOverview:
         """Return the current state, with rates for the last `minutes`."""
@@ -64,6 +73,7 @@ class PipelineQuery:
             dead_letters=self._dead_letters.count(OPEN),
             breakers=self._breakers(),
             stall=self._stall(),
+            bottleneck=self.bottleneck(),
         )
 
     def behind_s(self) -> float:

@@ -315,7 +315,9 @@ class Settings(BaseModel):
 
     call_deadline_s: CallSeconds = Field(5.0, description="total timeout of one call to an external service")
     call_threads: Annotated[int, Field(ge=0, le=1000)] = Field(
-        16, description="concurrent calls per external service; 0 makes calls sequentially in the worker thread"
+        16,
+        description="fixed limit on concurrent calls per external service; unless it is set, the limit starts at the "
+        "default and adapts; 0 makes calls sequentially in the worker thread",
     )
     batch: Count = Field(200, description="maximum number of orders per append")
     in_flight: Count = Field(1000, description="maximum number of runs that a worker holds at once")

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.gateways.stripe import StripeGateway
 
 MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurrency
+HTTP_MAX_CONCURRENCY = 256
+STRIPE_MAX_CONCURRENCY = 16  # the shop's checkout shares the account's rate limit, so workers must not probe for it
 
 
 def build_router(settings: Settings, exit_stack: ExitStack, bindings: PaymentBindings | None = None) -> GatewayRouter:
@@ -36,7 +38,9 @@ def build_router(settings: Settings, exit_stack: ExitStack, bindings: PaymentBin
         label_defaults=LabelDefaults(settings),
         warehouse=None if settings.warehouse_service in {"", "manual"} else services.warehouse(),
     )
-    return replace(ports, cooperative_services=frozenset(services.cooperative_services))
+    return replace(
+        ports, cooperative_services=frozenset(services.cooperative_services), max_concurrency=services.max_concurrency
+    )
 
 
 def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
@@ -87,8 +91,7 @@ def payment_validator(settings: Settings) -> Callable[[Money, str], object]:
 class Services:
     """Adapter factory.
 
-    Adapters close with `exit_stack`. `by_channel` collects the services that do all their I/O through a
-    `ConnectionPool`.
+    Adapters close with `exit_stack`. For `cooperative_services` and `max_concurrency`, see `GatewayRouter`.
     """
 
     def __init__(self, settings: Settings, exit_stack: ExitStack, bindings: PaymentBindings | None = None) -> None:
@@ -96,6 +99,7 @@ class Services:
         self._settings = settings
         self._exit_stack = exit_stack
         self.cooperative_services: set[str] = set()
+        self.max_concurrency: dict[str, int] = {}
 
     def payments(self) -> outside.PaymentGateway:
         """Build the payment gateway adapter."""
@@ -131,7 +135,11 @@ class Services:
             return factories[value]()
         if "://" in value or not value:
             return http_adapter(self._connection_pool(name, value or self._settings.gateway_url))
-        return load_custom_adapter(name, value)
+        adapter = load_custom_adapter(name, value)
+        ceiling = getattr(adapter, "adaptive_concurrency", None)
+        if type(ceiling) is int and ceiling > 0:
+            self.max_concurrency[name.removesuffix("_service")] = min(ceiling, MAX_CONNECTIONS)
+        return adapter
 
     def stripe(self) -> "StripeGateway":
         """Build the Stripe adapter. Raises `Misconfigured` without a secret key."""
@@ -149,6 +157,7 @@ class Services:
         )
         self._exit_stack.callback(gateway.close)
         self.cooperative_services.add("payment")
+        self.max_concurrency["payment"] = STRIPE_MAX_CONCURRENCY
         return gateway
 
     def notifier(self) -> outside.Notifier:
@@ -196,6 +205,7 @@ class Services:
         )
         self._exit_stack.callback(pool.close)
         self.cooperative_services.add(name.removesuffix("_service"))
+        self.max_concurrency[name.removesuffix("_service")] = HTTP_MAX_CONCURRENCY
         return pool
 
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from orderwright.application.doctor import (
     Checks,
+    bottleneck,
     encryption,
     etcd,
     full_scan,
@@ -56,6 +57,7 @@ def health_checks(
         job_queue=lambda: job_queue.examine(
             storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
         ),
+        bottleneck=lambda: bottleneck.examine(runtime.queries.pipeline.bottleneck()),
         planning=lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
         outbox=lambda: outbox.examine(storage.outbox()),
         encryption=lambda: _encryption(storage, embedded=embedded),

@@ -19,6 +19,7 @@ from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
 
 CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
+LATENCY_HEADROOM = 0.6  # concurrency stops growing at this fraction of the latency that would count as a failure
 
 
 def worker_settings(
@@ -33,6 +34,8 @@ def worker_settings(
         batch=settings.batch,
         in_flight=settings.in_flight,
         threads=settings.call_threads,
+        adaptive="call_threads" not in settings.model_fields_set,
+        max_latency=timedelta(seconds=min(settings.call_deadline_s, settings.breaker_slow_call_s) * LATENCY_HEADROOM),
         lease=timedelta(seconds=settings.lease_s),
         sweep=timedelta(seconds=settings.sweep_s),
         grace=timedelta(seconds=settings.grace_s),

@@ -58,6 +58,7 @@ def step_worker(
         store=runtime.storage.store(),
         gateways=DecryptingGateway(gateways, runtime.storage.key_store(), runtime.storage.label_files()),
         cooperative_services=gateways.cooperative_services,
+        ceilings=gateways.max_concurrency,
         broker=runtime.messaging.broker(),
         send_wakeups=runtime.messaging.wakeup_sender(),
         breakers=runtime.breakers.breakers("worker"),

@@ -114,6 +114,8 @@ class Queries:
             models=self._storage.read_models().on_primary(),
             dead_letters=self._storage.dead_letters(),
             breakers=self._breakers.control().view,
+            saturated=lambda: self._storage.diagnosis().saturated_services(),
+            live=self._live.current,
             projections=self.projection_status,
             stall=self._stall,
         )

@@ -3,7 +3,7 @@
 The process also runs a message broker consumer, which tells the worker when new jobs are ready.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -16,6 +16,7 @@ from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
+from orderwright.application.support.open_file_limit import raise_open_file_limit
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, worker_settings
@@ -36,6 +37,8 @@ if TYPE_CHECKING:
     from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
 POLL_INTERVAL_S = 5.0  # every publisher to these queues sends a notification, so polling can be infrequent
+MIN_CEILING = 16
+RESERVED_FILES = 256  # for the database, the broker and services with a fixed concurrency limit
 
 
 def worker_role(  # noqa: PLR0913 - the worker's dependencies
@@ -46,6 +49,7 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
     store: PostgresStore,
     gateways: DecryptingGateway,
     cooperative_services: frozenset[str],
+    ceilings: Mapping[str, int],
     broker: Broker,
     send_wakeups: SendWakeUps,
     breakers: FleetBreakers,
@@ -75,6 +79,8 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
         telemetry=telemetry,
         prepare=gateways.prepare,
         cooperative_services=cooperative_services,
+        ceilings=fit_to_open_file_limit(ceilings),
+        save_saturation=store.save_saturation,
     )
     if telemetry.metrics:
         telemetry.metrics.export_limits(worker.calls.limits)
@@ -87,6 +93,13 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
     live.on_change(apply_settings)
     unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)
     return WorkerRole(worker, consumer, wake_up_sender, unknown_orders, dlq_publisher, inbox=inbox)
+
+
+def fit_to_open_file_limit(ceilings: Mapping[str, int]) -> dict[str, int]:
+    """Lower the concurrency ceilings if the process cannot open a socket for every call."""
+    wanted = sum(ceilings.values())
+    sockets = raise_open_file_limit(wanted + RESERVED_FILES) - RESERVED_FILES
+    return {name: min(ceiling, max(MIN_CEILING, ceiling * sockets // wanted)) for name, ceiling in ceilings.items()}
 
 
 class WorkerRole:

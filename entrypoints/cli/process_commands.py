@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 WORKER_OPTIONS = {
     **GATEWAY_OPTIONS,
-    "call_threads": setting("--threads", int, "concurrent calls per external service", "ORDERWRIGHT_CALL_THREADS"),
+    "call_threads": setting(
+        "--threads", int, "concurrent calls per external service; adaptive if unset", "ORDERWRIGHT_CALL_THREADS"
+    ),
     "batch": setting("--batch", int, "maximum number of orders per database write", "ORDERWRIGHT_BATCH"),
     "grace_s": setting(
         "--drain-timeout", float, "seconds allowed to finish work in progress after SIGTERM", "ORDERWRIGHT_GRACE_S"

@@ -137,7 +137,9 @@ class ConnectionPool:
         with self._lock:
             if reusable and not self._closed:
                 self._idle.append(connection)
-                return
+                if connection.used_at - self._idle[0].used_at < KEEP_IDLE_S:
+                    return
+                connection = self._idle.pop(0)  # left over from a burst of calls
         connection.close()
 
 

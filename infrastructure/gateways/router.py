@@ -5,8 +5,8 @@ effect before retrying it. Read-only requests need no such check. Neither do ema
 duplicates by idempotency key.
 """
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from inspect import signature
 from typing import Any, assert_never
 
@@ -73,6 +73,7 @@ class GatewayRouter:
 
     `close` runs `close_callbacks` and may be called more than once. `cooperative_services` lists the services (by their
     names in the settings) that do all I/O through a `ConnectionPool`, so one thread can run their calls concurrently.
+    `max_concurrency` holds the ceiling per worker of each service whose concurrency limit may adapt.
     """
 
     risk: RiskAssessor
@@ -83,6 +84,7 @@ class GatewayRouter:
     close_callbacks: tuple[Callable[[], None], ...] = ()
     cooperative_services: frozenset[str] = frozenset()
     label_defaults: Callable[[BuyLabel], BuyLabel] | None = None
+    max_concurrency: Mapping[str, int] = field(default_factory=dict)
 
     def call(
         self,

@@ -8,6 +8,7 @@ from orderwright.application.ports.health_queries import (
     JobCounts,
     OpenAuthorization,
     PlanningBacklog,
+    SaturatedService,
     ServerInfo,
     ServerLoad,
 )
@@ -63,6 +64,10 @@ class Diagnosis:
     def processes(self) -> list[str]:
         """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes", {})]
+
+    def saturated_services(self) -> list[SaturatedService]:
+        """Return the reports of all running workers."""
+        return [SaturatedService(*row) for row in self._rows("saturated_services", {})]
 
     def events(self) -> tuple[int, int]:
         """Return the event count and the last position."""

@@ -7,6 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
+from psycopg.types.json import Jsonb
+
+from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.partitions import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
@@ -99,6 +102,12 @@ class PostgresJobQueue:
         """Renew over the liveness lock's connection, so that losing the lock also loses the lease."""
         lock = self._liveness_locks.get(holder.id)
         return lock is not None and lock.renew(lease)
+
+    def save_saturation(self, holder: LeaseOwner, services: Sequence[SaturatedService]) -> None:
+        """Replace this worker's report of the services that are at their concurrency limit."""
+        document = Jsonb([service._asdict() for service in services])
+        with self._database.connection() as connection:
+            connection.execute(_SQL["save_saturation"], {"holder": holder.id, "services": document})
 
     def release(self, holder: LeaseOwner) -> int:
         with self._database.connection() as connection, transaction(connection):

@@ -63,7 +63,9 @@ class LivenessLock:
         if self.is_closed:
             return False
         try:
-            readable, _, _ = select.select([self._connection.fileno()], [], [], 0)
+            poller = select.poll()  # `select.select` fails for file descriptors above 1023
+            poller.register(self._connection.fileno(), select.POLLIN)
+            readable = poller.poll(0)
         except (OSError, ValueError, psycopg.Error):
             return False
         return not readable or self._connection.lock.locked()  # another thread is awaiting a response

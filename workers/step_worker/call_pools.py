@@ -63,17 +63,20 @@ class CallPool(ABC):
     """Base class for call pools.
 
     Each caller runs `work`, which executes calls from `next_for` until that returns None. The last caller does not exit
-    while calls are queued.
+    while calls are queued. `work` maintains `busy`, the callers that have a call, and `wait_s`, the time that the latest
+    call spent in the queue.
     """
 
     def __init__(self, dependency: str, work: CallerLoop) -> None:
         self.dependency = dependency
         self.lost = 0
+        self.busy: set[Caller] = set()
+        self.wait_s = 0.0
         self._work = work
         self._queue: SimpleQueue[QueuedCall | None] = SimpleQueue()
         self._lock = threading.Lock()
         self._callers: list[Caller] = []
-        self._size = 0
+        self.size = 0
 
     @abstractmethod
     def put(self, queued: QueuedCall) -> None:
@@ -100,6 +103,10 @@ class CallPool(ABC):
                     cancelled.append(queued.call)
         return cancelled
 
+    def demand(self) -> int:
+        """Return the approximate number of running and queued calls."""
+        return len(self.busy) + self._queue.qsize()
+
     def callers(self) -> list[Caller]:
         with self._lock:
             return list(self._callers)
@@ -108,13 +115,14 @@ class CallPool(ABC):
         """Replace a hung caller with a new one."""
         with self._lock:
             self._callers.remove(caller)
+            self.busy.discard(caller)
             self.lost += 1
         self._add_caller()
 
     def _add_caller(self) -> bool:
         """Start a caller if the pool is below its size, or if calls are queued and it has no callers."""
         with self._lock:
-            if len(self._callers) >= self._size and (self._callers or self._queue.empty()):
+            if len(self._callers) >= self.size and (self._callers or self._queue.empty()):
                 return False
             caller = Caller()
             self._callers.append(caller)
@@ -127,7 +135,7 @@ class CallPool(ABC):
     def _remove_if_surplus(self, caller: Caller) -> bool:
         """Remove the caller if the pool is too large, and return whether it was removed. Requires `_lock`."""
         remaining = len(self._callers) - 1
-        if remaining < self._size or (remaining == 0 and not self._queue.empty()):
+        if remaining < self.size or (remaining == 0 and not self._queue.empty()):
             return False
         self._callers.remove(caller)
         return True
@@ -153,7 +161,7 @@ class ThreadCallPool(CallPool):
     def resize(self, size: int) -> None:
         """Set the pool size, waking surplus idle threads so that they exit."""
         with self._lock:
-            self._size = size
+            self.size = size
             surplus = len(self._callers) - size
         for _ in range(surplus):
             self._queue.put(None)
@@ -203,9 +211,10 @@ class GreenletCallPool(CallPool):
     def resize(self, size: int) -> None:
         """Set the pool size and start callers for queued calls."""
         with self._lock:
-            self._size = size
+            self.size = size
         for _ in range(self._queue.qsize()):
-            self._add_caller()
+            if not self._add_caller():
+                break
 
     def close(self) -> None:
         """Do nothing; greenlets exit when the queue is empty."""

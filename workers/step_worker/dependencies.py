@@ -4,7 +4,7 @@ This lets the same loop run in production and in a single-threaded simulation wi
 """
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -47,6 +47,7 @@ class Dependencies:
     """The collaborators of `WorkerLoop`.
 
     `prepare` receives requests before they are sent. `grants` is either `breakers` or a rate limiter that wraps it.
+    `job_limits` returns the most jobs to claim for each service that is rejecting calls.
     `clock` returns monotonic seconds, and `random` returns a value in [0, 1).
     """
 
@@ -60,5 +61,6 @@ class Dependencies:
     wakeups: WakeUpSource = field(default_factory=UnfilteredWakeUps)
     prepare: Callable[[Iterable[Request]], object] = lambda _requests: None
     telemetry: Telemetry = NO_TELEMETRY
+    job_limits: Callable[[], Mapping[str, int]] = dict
     clock: Callable[[], float] = time.monotonic
     random: Callable[[], float] = default_rng.random

@@ -91,7 +91,7 @@ class Claims:
         return bulkhead.take
 
     def _bulkhead(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
-        return Bulkhead(self._in_flight, self._settings.in_flight, inputs)
+        return Bulkhead(self._in_flight, self._settings.in_flight, inputs, self._deps.job_limits())
 
     def _claim_limit(self) -> int:
         """Return how many runs may be claimed, given the free slots and the space left in the next batch.
@@ -170,7 +170,7 @@ class Claims:
         now, grants = self._deps.clock(), self._deps.grants
         for dependency in sorted(grants.limited()):
             steps = steps_calling(dependency, self._active_steps())
-            limit = self._claim_limit()
+            limit = min(self._claim_limit(), self._bulkhead().free_for(dependency))
             if self._poison_runs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)
@@ -201,7 +201,7 @@ class Claims:
             bulkhead = self._bulkhead()
             if not bulkhead.has_spare_capacity(dependency):
                 continue
-            limit = self._claim_limit()
+            limit = min(self._claim_limit(), bulkhead.free_for(dependency))
             if self._claim_oldest(limit, steps_calling(dependency, self._active_steps())) < limit:
                 self._saturated.discard(dependency)
 

@@ -55,6 +55,7 @@ class WorkerLoop:
         self._claims = Claims(deps, settings, self.in_flight, self.counters)
         self._budget = RetryBudget(deps.clock, share=settings.retry_share, floor=settings.retry_floor)
         self.alive_at = deps.clock()
+        self.busy_s = 0.0  # the duration of the latest iteration, without its wait for messages
         self._isolating = 0
         self._draining = False
         self._resynced_at = float("-inf")
@@ -70,8 +71,10 @@ class WorkerLoop:
         self._deps.wakeups.restrict_to(self._claims.continuable_steps())
         self._deps.calls.poll()
         self._record_progress()
+        started_at = self.alive_at
         self._claims.poll()
         self._process_batch()
+        self.busy_s = self._deps.clock() - started_at
 
     def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings. Runs that have already started are unaffected."""

@@ -16,16 +16,18 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.interfaces import AllClosed, Gate
+from orderwright.application.breakers.interfaces import AllClosed, Breakers
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
+from orderwright.application.ports.health_queries import LimitCause, SaturatedService
 from orderwright.application.support.failpoints import reach
-from orderwright.application.support.greenlets import GreenletScheduler
+from orderwright.application.support.greenlets import GreenletScheduler, run_blocking
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.jobs import Run, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, QueuedCall, ThreadCallPool
+from orderwright.workers.step_worker.concurrency_control import ConcurrencyControl
 from orderwright.workers.step_worker.settings import ServiceLimit
 
 log = structlog.get_logger()
@@ -33,6 +35,8 @@ log = structlog.get_logger()
 MAX_HUNG_PER_SLOT = 4  # hung calls per pool slot at which the worker exits
 TIMEOUT_CHECK_INTERVAL_S = 0.5
 INLINE_BUDGET_S = 0.5
+SATURATED_WAIT_S = 1.0
+JOBS_PER_SLOT = 16  # jobs that a worker claims for a service that rejects calls
 
 
 class ExternalServices(Protocol):
@@ -54,6 +58,9 @@ class CallDispatcher:
     """Dispatcher of external calls to per-service pools.
 
     - `threads`: the size of each pool; 0 executes calls inline.
+    - `adaptive`: whether the pools in `ceilings` adapt their size, starting from `threads`.
+    - `ceilings`: the largest pool size of each service whose adapter supports adaptive concurrency.
+    - `max_latency_s`: the latency above which a pool does not grow.
     - `fail`: called with the error if a pool thread dies.
     - `cooperative_services`: services whose adapters use greenlet-aware sockets and can share one thread.
     - `lease`: returns the current fencing token, or None. A call submitted under a different lease is not started,
@@ -66,7 +73,10 @@ class CallDispatcher:
         deliver: Deliver,
         *,
         threads: int,
-        breakers: Gate | None = None,
+        adaptive: bool = False,
+        ceilings: Mapping[str, int] | None = None,
+        max_latency_s: float = float("inf"),
+        breakers: Breakers | None = None,
         paused: frozenset[Step] = frozenset(),
         timeout_s: float = float("inf"),
         service_limits: Mapping[str, ServiceLimit] | None = None,
@@ -87,23 +97,53 @@ class CallDispatcher:
         self._telemetry = telemetry
         self._lease = lease
         self._pool_size = 0
+        self._is_adaptive = False
+        self._ceilings = ceilings or {}
+        self._max_latency_s = max_latency_s
+        self._controls: dict[str, ConcurrencyControl] = {}
+        self.local_delay_s = 0.0  # the duration of the worker's latest batch, which may have delayed responses
         self._inline_queue: deque[QueuedCall] = deque()
         self._inline_elapsed_s = 0.0
         self._checked_at = float("-inf")
         self._was_stuck = False
         self._scheduler = GreenletScheduler(fail) if cooperative_services else None
         self._pools = {name: self._create_pool(name, cooperative_services) for name in sorted(set(DEPENDENCY.values()))}
-        self.resize(threads)
+        self.resize(threads, adaptive=adaptive)
 
-    def resize(self, threads: int) -> None:
+    def resize(self, threads: int, *, adaptive: bool = False) -> None:
         """Resize all pools; surplus callers finish their current call. Call from the thread that submits calls."""
-        self._pool_size = threads
-        for pool in self._pools.values():
-            pool.resize(min(threads, self._limit(pool).threads))
+        if (threads, adaptive) == (self._pool_size, self._is_adaptive):
+            return
+        self._pool_size, self._is_adaptive = threads, adaptive
+        for control in self._controls.values():
+            control.detach()
+        self._controls = {}
+        for name, pool in self._pools.items():
+            ceiling = self._ceilings.get(name)
+            if adaptive and ceiling:
+                self._controls[name] = ConcurrencyControl(
+                    pool, self._clock, initial=threads, ceiling=ceiling, max_latency_s=self._max_latency_s
+                )
+            else:
+                pool.resize(min(threads, self._limit(pool).threads))
 
     def limits(self) -> dict[str, int]:
         """Return the current concurrency limit of each service. Thread-safe."""
-        return {name: min(self._pool_size, self._limit(pool).threads) for name, pool in self._pools.items()}
+        return {name: pool.size for name, pool in self._pools.items()}
+
+    def job_limits(self) -> dict[str, int]:
+        """Return how many jobs to claim for each service that rejects calls. Other workers can then take the rest."""
+        throttled = [name for name, control in self._controls.items() if control.cause == "rejections"]
+        return {name: JOBS_PER_SLOT * self._pools[name].size for name in throttled}
+
+    def saturated(self) -> list[SaturatedService]:
+        """Return the services whose calls have to wait for the concurrency limit."""
+        throttled = self.job_limits()  # most of their jobs wait in the database
+        return [
+            SaturatedService(name, pool.size, round(pool.wait_s, 1), self._limit_cause(pool))
+            for name, pool in self._pools.items()
+            if pool.demand() > pool.size and (pool.wait_s >= SATURATED_WAIT_S or name in throttled)
+        ]
 
     def pause(self, steps: frozenset[Step]) -> None:
         """Replace the set of paused steps, whose calls are not started. Thread-safe."""
@@ -132,6 +172,8 @@ class CallDispatcher:
             return
         self._checked_at = now
         self._check_scheduler()
+        for name, control in self._controls.items():
+            control.poll(is_healthy=name not in self._breakers.unhealthy())
         for pool in self._pools.values():
             timeout_s = self._limit(pool).timeout_s
             for caller in [candidate for candidate in pool.callers() if now - candidate.started_at > timeout_s]:
@@ -148,6 +190,11 @@ class CallDispatcher:
         default = ServiceLimit(threads=self._pool_size, timeout_s=self._timeout_s)
         return self._service_limits.get(pool.dependency, default)
 
+    def _limit_cause(self, pool: CallPool) -> LimitCause:
+        if control := self._controls.get(pool.dependency):
+            return control.cause
+        return "ceiling" if self._is_adaptive or pool.size < self._pool_size else "setting"
+
     def _execute_inline(self) -> None:
         """Execute queued calls in order within a time budget, leaving the rest for later worker loop iterations."""
         while self._inline_queue and self._inline_elapsed_s < INLINE_BUDGET_S:
@@ -163,7 +210,10 @@ class CallDispatcher:
     def _caller_loop(self, pool: CallPool, caller: Caller) -> None:
         try:
             while (queued := pool.next_for(caller)) is not None:
+                pool.busy.add(caller)
+                pool.wait_s = self._clock() - queued.at
                 self._execute(queued, caller)
+                pool.busy.discard(caller)
         except BaseException as error:  # noqa: BLE001 - otherwise the pool would silently lose a caller
             self._fail(error)
 
@@ -191,6 +241,8 @@ class CallDispatcher:
         response = self._telemetry.trace_call(call, lambda: self._call_service(queued))
         if caller.end() is not None:
             self._report(dependency, call.run, response, self._clock() - started_at)
+            if (control := self._controls.get(dependency)) and (pause_s := control.pause_after(response)):
+                run_blocking(lambda: time.sleep(pause_s))
 
     def _admit(self, dependency: str, call: Call, lease: int | None) -> None:
         """Raise unless the call may start. A call rejected here does not use up an attempt."""
@@ -228,7 +280,10 @@ class CallDispatcher:
         return response
 
     def _report(self, dependency: str, run: Run, response: Answer | Exception, elapsed_s: float) -> None:
-        self._breakers.report(dependency, run, response if isinstance(response, Exception) else None, elapsed_s)
+        if control := self._controls.get(dependency):
+            control.record(run.key.step, response, elapsed_s, self.local_delay_s)
+        if not (control and control.handles(response)) or dependency in self._breakers.unhealthy():
+            self._breakers.report(dependency, run, response if isinstance(response, Exception) else None, elapsed_s)
         self._telemetry.record_call(run.key.step, response, elapsed_s)
         self._deliver(run, response)
 
@@ -240,5 +295,5 @@ class CallDispatcher:
         pool.abandon(caller)
         log.error("abandoned a hung call", run=str(call.run.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
         self._report(pool.dependency, call.run, OutcomeUnknown(f"no response within {elapsed_s:.0f} s"), elapsed_s)
-        if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size):
+        if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size, pool.size):
             raise HungCalls(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")

@@ -26,6 +26,8 @@ class WorkerSettings:
     - `batch`: the maximum number of orders per append.
     - `in_flight`: the maximum number of runs claimed at a time.
     - `threads`: the maximum number of concurrent calls to each external service.
+    - `adaptive`: whether `threads` is only the initial limit, for adapters that support adaptive concurrency.
+    - `max_latency`: the latency above which an adaptive limit does not grow.
     - `sweep`: how often to poll for due runs whose wake-up did not arrive.
     - `resync_interval`: how often to release runs that are claimed in the store but not tracked by the worker.
     - `retry_share`, `retry_floor`: the retry budget per service, as a fraction of calls plus a number per minute.
@@ -40,6 +42,8 @@ class WorkerSettings:
     batch: int = 200
     in_flight: int = 1000
     threads: int = 16
+    adaptive: bool = False
+    max_latency: timedelta = timedelta(seconds=2.5)
     lease: timedelta = timedelta(seconds=10)
     sweep: timedelta = timedelta(seconds=2)
     resync_interval: timedelta = timedelta(seconds=30)

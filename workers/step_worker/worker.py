@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from dataclasses import asdict
 
@@ -29,6 +29,7 @@ from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox
+from orderwright.workers.step_worker.saturation_reporter import SaturationReporter, SaveSaturation
 from orderwright.workers.step_worker.service_calls import CallDispatcher, ExternalServices
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
@@ -50,8 +51,8 @@ class ThreadDied(Exception):
 class StepWorker:
     """A worker that executes step runs until it is stopped and has drained.
 
-    `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services`, see
-    `CallDispatcher`.
+    `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services` and
+    `ceilings`, see `CallDispatcher`.
     """
 
     def __init__(  # noqa: PLR0913 - the keyword arguments are optional
@@ -68,6 +69,8 @@ class StepWorker:
         telemetry: Telemetry = NO_TELEMETRY,
         prepare: Callable[[Iterable[Request]], object] = lambda _requests: None,
         cooperative_services: frozenset[str] = frozenset(),
+        ceilings: Mapping[str, int] | None = None,
+        save_saturation: SaveSaturation = lambda _owner, _services: None,
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
@@ -78,6 +81,9 @@ class StepWorker:
             gateways,
             lambda run, response: self.mailbox.put(CallResult(run, response)),
             threads=settings.threads,
+            adaptive=settings.adaptive,
+            ceilings=ceilings,
+            max_latency_s=settings.max_latency.total_seconds(),
             breakers=breakers,
             paused=settings.paused,
             timeout_s=settings.call_limit.total_seconds(),
@@ -97,9 +103,11 @@ class StepWorker:
             grants=self._grants,
             wakeups=wakeups or UnfilteredWakeUps(),
             prepare=prepare,
+            job_limits=self.calls.job_limits,
             telemetry=telemetry,
         )
         self.loop = WorkerLoop(deps, settings)
+        self._saturation = SaturationReporter(self.calls.saturated, save_saturation)
         self._settings = settings
         self._latest_settings = settings
         self._result: Future[bool] = Future()
@@ -188,6 +196,8 @@ class StepWorker:
             try:
                 self._apply_settings()
                 self.loop.run_once(timeout_s=self._mailbox_timeout_s())
+                self.calls.local_delay_s = self.loop.busy_s
+                self._saturation.poll(self.lease.current, time.monotonic())
                 self._heartbeat.beat(reached=self.lease.current_epoch() is not None)
                 backoff.reset()
             except StoreUnavailable as error:
@@ -203,7 +213,7 @@ class StepWorker:
         if latest is not self._settings:
             self._settings = latest
             self.loop.apply_settings(latest)
-            self.calls.resize(latest.threads)
+            self.calls.resize(latest.threads, adaptive=latest.adaptive)
 
     def _mailbox_timeout_s(self) -> float:
         """Return how long to wait for messages. Keep it short while a service is limited, to avoid bursts of calls."""

@@ -23,6 +23,7 @@ def show(context: RequestContext) -> Page:
         "dead_letters": overview.dead_letters,
         "breakers": overview.breakers,
         "stalled": overview.stall.why if overview.stall else "",
+        "bottleneck": overview.bottleneck,
         "now": overview.now,
     }
     return Page("pipeline.html", data)

@@ -170,6 +170,12 @@ ORDER BY 1
 SELECT EXISTS (SELECT FROM events e WHERE e.type = 'OrderPlaced' AND e.schema = 1)
     OR EXISTS (SELECT FROM dead_letters d WHERE d.kind = 'message' AND d.owner IS NULL AND d.body IS NOT NULL)
 
+-- name: saturated_services
+SELECT s.service, s."limit", s.wait_s, s.cause
+FROM holders h,
+    jsonb_to_recordset(h.saturated_services) AS s(service text, "limit" integer, wait_s double precision, cause text)
+WHERE h.expires_at > clock_timestamp()
+
 -- name: processes
 SELECT h.name FROM holders h WHERE h.expires_at > clock_timestamp() ORDER BY h.name
 

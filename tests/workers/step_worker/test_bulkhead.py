@@ -54,3 +54,10 @@ def test_finishing_run_frees_slot_for_next_step() -> None:
 def test_reserved_slots_never_exceed_capacity(steps: list[Step], in_flight: int) -> None:
     bulkhead = Bulkhead(ClaimedJobs(), in_flight)
     assert sum(map(bulkhead.take, steps)) <= in_flight
+
+
+def test_a_job_limit_restricts_only_its_service() -> None:
+    bulkhead = Bulkhead(ClaimedJobs(), 1000, job_limits={"payment": 3})
+    assert [bulkhead.take(Step.CAPTURE) for _ in range(4)] == [True, True, True, False]
+    assert bulkhead.take(Step.LABEL)
+    assert bulkhead.full() == {"payment"}

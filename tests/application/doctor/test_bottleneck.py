@@ -1,0 +1,58 @@
+"""Tests that the bottleneck names the right cause."""
+
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from orderwright.application.breakers.model import State
+from orderwright.application.doctor.bottleneck import find_bottleneck
+from orderwright.application.ports.health_queries import SaturatedService
+from orderwright.application.ports.settings_store import Revision
+from orderwright.application.settings.runtime_settings import effective
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.process.jobs import Step, StepQueueStats
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.workers.step_worker.saturation_reporter import SaturationReporter
+
+CARRIER = SaturatedService("carrier", 16, 8.0, "setting")
+
+
+def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, **live):
+    steps = [StepQueueStats(Step.CAPTURE, 100, running, 0, 0, waited_s)]
+    settings = effective(load(environment={})[0], Revision(values=live))
+    return find_bottleneck(steps, saturated, [SimpleNamespace(dependency="payment", state=state)], settings)
+
+
+@pytest.mark.parametrize(
+    ("situation", "expected"),
+    [
+        ({}, "no service is at its limit"),
+        ({"running": 0}, "no job is running"),
+        ({"paused": ["capture"]}, "the capture step is paused"),
+        ({"rates": {"payment": 20}}, "rates.payment allows 20 jobs"),
+        ({"rates": {"mail": 20}}, "the workers"),
+        ({"state": State.OPEN}, "circuit breaker"),
+        ({"saturated": [SaturatedService("risk", 5, 1.0, "latency"), CARRIER, CARRIER]}, "32, and call_threads"),
+        ({"saturated": [CARRIER._replace(cause="worker")]}, "the workers"),
+    ],
+)
+def test_a_backlog_is_attributed_to_its_cause(situation, expected):
+    assert expected in find(**situation).why
+
+
+def test_there_is_no_bottleneck_while_jobs_start_promptly():
+    assert find(waited_s=1, rates={"payment": 20}) is None
+
+
+def test_doctor_shows_what_a_worker_currently_reports(database):
+    with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
+        store = runtime.storage.store()
+        owner = store.register("worker", timedelta(minutes=5))
+        reporter = SaturationReporter([[], [CARRIER]].pop, store.save_saturation)
+        reporter.poll(owner, 0)
+        [finding] = health_checks(runtime).bottleneck()
+        assert finding.why.startswith("the carrier service")
+        reporter.poll(owner, 10)
+        assert runtime.storage.diagnosis().saturated_services() == []
