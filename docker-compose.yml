@@ -60,6 +60,13 @@ services:
       <<: *dependencies
       simulator: {condition: service_healthy}
 
+  # The optional HTTP API: `docker compose --profile api up --detach`.
+  api:
+    <<: *role
+    profiles: [api]
+    command: [web, --serve, api, --host, 0.0.0.0, --port, "8081"]
+    ports: ["127.0.0.1:${API_PORT:-8081}:8081"]
+
   relay:
     <<: *role
     command: [relay]

@@ -226,20 +226,12 @@ def _copies() -> Composed:
 
 
 @contextmanager
-def dashboard_process(dsn: str, component: str = "dashboard") -> Iterator[tuple[int, int]]:
-    """Start `orderwright web` in a subprocess and yield its port and process ID."""
+def web_process(dsn: str, serve: str, **variables: str) -> Iterator[tuple[int, int]]:
+    """Start `orderwright web` with these environment variables, and yield its port and process ID."""
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
         port = Path(directory, "port")
-        command = [
-            sys.executable,
-            "-m",
-            "orderwright",
-            "web",
-            f"--serve={component}",
-            "--port=0",
-            f"--port-file={port}",
-        ]
-        environment = os.environ | {"DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": "memory://"}
+        command = [sys.executable, "-m", "orderwright", "web", f"--serve={serve}", "--port=0", f"--port-file={port}"]
+        environment = os.environ | {"DATABASE_URL": dsn, **variables}
         with subprocess.Popen(
             command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         ) as process:
@@ -247,7 +239,7 @@ def dashboard_process(dsn: str, component: str = "dashboard") -> Iterator[tuple[
                 deadline = time.monotonic() + TIMEOUT_S
                 while not port.exists():
                     if process.poll() is not None or time.monotonic() > deadline:
-                        raise RuntimeError("the dashboard did not start")
+                        raise RuntimeError("the web server did not start")
                     time.sleep(0.05)
                 yield int(port.read_text(encoding="ascii")), process.pid
             finally:
@@ -288,7 +280,7 @@ def main() -> None:
     with fresh_database() as dsn:
         head = fill(dsn, options.orders)
         out("".join(f"{line}\n" for line in describe(dsn)))
-        with dashboard_process(dsn) as (port, process):
+        with web_process(dsn, "dashboard", ORDERWRIGHT_BROKER_URL="memory://") as (port, process):
             results = list(measure_searches(dsn, port, process, searches(options.orders, head), options.requests))
     out(f"\n{options.orders:,} orders, {options.requests} requests per search\n")
     out(f"{'ms':32}{'p50':>8}{'p95':>8}{'CPU time':>16}\n")

@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from statistics import median
 from urllib.request import urlopen
 
-from benchmarks.dashboard import dashboard_process, fill
+from benchmarks.dashboard import fill, web_process
 from benchmarks.deployed import PROCESSES, Deployment, Result, deploy
 from benchmarks.flow import fresh_database
 from benchmarks.resource_usage import CpuMeter, postmaster_of
@@ -44,7 +44,7 @@ def measure_scrape(orders: int) -> None:
     """Print the response time of a scrape, and its CPU time in the web process and PostgreSQL."""
     with fresh_database() as dsn:
         fill(dsn, orders)
-        with dashboard_process(dsn, "metrics") as (port, pid):
+        with web_process(dsn, "metrics", ORDERWRIGHT_BROKER_URL="memory://") as (port, pid):
             meter, times_ms = CpuMeter({"all": [pid, postmaster_of(dsn)]}), []
             for _ in range(SCRAPES):
                 started = time.perf_counter()

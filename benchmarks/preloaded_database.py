@@ -15,7 +15,7 @@ HOT_STOCK_STREAM = "stock-MAIN+SKU0"
 COPY_ORDERS = """
     INSERT INTO events (stream, version, type, schema, data, meta)
     SELECT regexp_replace(e.stream, '-', '-' || c || '.'), e.version, e.type, e.schema, e.data, e.meta
-    FROM generate_series(1, %(copies)s) AS c CROSS JOIN events e
+    FROM generate_series(%(first)s::integer, %(copies)s) AS c CROSS JOIN events e
     WHERE e.position <= %(last)s AND e.stream NOT LIKE 'stock-%%'
     ORDER BY c, e.position"""
 COPY_COMMANDS = "INSERT INTO commands (id) SELECT c || '.' || id FROM generate_series(1, %(copies)s) AS c, commands"
@@ -51,7 +51,7 @@ def _copy_history(connection: psycopg.Connection[tuple[object, ...]], events: in
     assert last is not None
     copies = max(0, events * 9 // 10 // int(str(order_events[0])))
     connection.execute(COPY_COMMANDS, {"copies": copies})
-    connection.execute(COPY_ORDERS, {"copies": copies, "last": last[0]})
+    connection.execute(COPY_ORDERS, {"first": 1, "copies": copies, "last": last[0]})
     connection.execute(COPY_STOCK_EVENTS, {"pairs": events // 20, "stream": HOT_STOCK_STREAM})
     connection.execute("VACUUM ANALYZE events, commands")
     connection.execute("CHECKPOINT")

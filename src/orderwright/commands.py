@@ -1,4 +1,4 @@
-"""The commands that `OrderDesk.execute` accepts, and the types of their arguments and results."""
+"""The commands that `Client` and `OrderDesk` execute, and the types of their arguments and results."""
 
 from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.command import Command

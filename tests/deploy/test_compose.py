@@ -19,14 +19,19 @@ from tests.deploy.manifests import ROOT, is_command, is_setting
 COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
 SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
 PRODUCT_SERVICES = {name: service for name, service in SERVICES.items() if "ORDERWRIGHT_IMAGE" in service["image"]}
-ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender"}
+ROLES = {"api", "worker", "relay", "projector", "intake", "keeper", "webhook-sender"}
 ONE_SHOT_SERVICES = {"migrate", "logins", "queues", "secrets"}
 LOGIN = {"projector": "projector", "migrate": "owner"}
 
 
 def test_every_role_is_defined_and_scalable() -> None:
     assert SERVICES.keys() > ROLES
-    assert not any("container_name" in service or "ports" in service for service in SERVICES.values())
+    assert not any("container_name" in service for service in SERVICES.values())
+
+
+def test_only_optional_services_publish_ports_and_only_on_loopback() -> None:
+    for service in SERVICES.values():
+        assert all(service["profiles"] and port.startswith("127.0.0.1:") for port in service.get("ports", []))
 
 
 @pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES.keys() - {"secrets", "logins", "cli"}))

@@ -25,7 +25,7 @@ from tests.deploy.manifests import (
 
 DOCUMENTS = base()
 WITH_PODS = [document for document in DOCUMENTS if document["kind"] in PODS]
-ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "metrics"}
+ROLES = {"api", "worker", "relay", "projector", "intake", "keeper", "webhook-sender", "metrics"}
 
 
 def name_of(document: dict[str, Any]) -> str:

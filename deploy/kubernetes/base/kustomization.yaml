@@ -12,6 +12,7 @@ resources:
   - account.yaml
   - config.yaml
   - setup.yaml
+  - api.yaml
   - worker.yaml
   - relay.yaml
   - projector.yaml
