@@ -2,10 +2,10 @@
 
 import inspect
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Annotated, Any
 
-from msgspec import Meta, Struct, structs
+from msgspec import Meta, Struct, convert, structs, to_builtins
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import MAX_INTEGER, Id, Number, stored_id
@@ -13,6 +13,7 @@ from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines
 from orderwright.domain.errors import NotFound
+from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address
 
 
@@ -35,6 +36,10 @@ class NewAddress(Address, frozen=True, forbid_unknown_fields=True):
     """A shipping address. `country` is an ISO 3166 alpha-2 code."""
 
 
+class NewCustomsEntry(CustomsEntry, frozen=True, forbid_unknown_fields=True):
+    """The customs data of an order line."""
+
+
 class CommandResponse(Struct, frozen=True, kw_only=True):
     """The outcome of a command. `reason` may explain the status `too_late`."""
 
@@ -51,7 +56,11 @@ class CommandResponse(Struct, frozen=True, kw_only=True):
 
 
 _Integer = Annotated[int, Meta(ge=-MAX_INTEGER, le=MAX_INTEGER)]
-_JSON_TYPES: Mapping[Any, Any] = {int: _Integer, Address: NewAddress}
+_JSON_TYPES: Mapping[Any, Any] = {
+    int: _Integer,
+    Address: NewAddress,
+    Sequence[CustomsEntry]: tuple[NewCustomsEntry, ...],
+}
 _JSON_TYPES = {**_JSON_TYPES, **{kind | None: json | None for kind, json in _JSON_TYPES.items()}}
 _ROW_TYPES: Mapping[Any, Any] = {
     Lines: LineQuantity,
@@ -74,6 +83,8 @@ def command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
         for name, value in values.items():
             if fields[name].annotation in _ROW_TYPES:
                 values[name] = tuple(map(structs.astuple, value))
+            elif fields[name].annotation in _JSON_TYPES:  # a strict subclass would not equal the stored value
+                values[name] = convert(to_builtins(value), fields[name].annotation)
         if "order_id" in values and not context.backend.store.read_orders([stored_id(values["order_id"], "order_id")]):
             raise NotFound(f"there is no order {values['order_id']}")
         handler = context.backend.handler()

@@ -13,6 +13,7 @@ from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.ports.idempotency_keys import IdempotencyKeys
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import ReadModelRouter
+from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.domain.errors import PermissionDenied
 
 
@@ -31,6 +32,7 @@ class Backend:
     """Returns the intake that records the given actor."""
     handler: Callable[[], CommandHandler]
     dead_letters: Callable[[], DeadLetterManager]
+    labels: Callable[[], LabelDocuments]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
 

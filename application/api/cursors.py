@@ -32,7 +32,7 @@ class Paginator:
         try:
             checksum, key = msgspec.json.decode(urlsafe_b64decode(cursor + "=="), type=tuple[int, key_type])
         except (ValueError, msgspec.DecodeError):
-            checksum = key = None
+            checksum, key = -1, None
         if checksum != self._checksum:
             raise CommandRefused("must be the next_cursor of a request with the same filters", field="cursor")
         return key

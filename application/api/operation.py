@@ -87,8 +87,12 @@ class Operation:
 
     def decode(self, request: Request) -> dict[str, Any]:
         """Return the function's arguments. Raises `Refusal` if they are invalid."""
+        parameters = {
+            name: _from_text(value) if name in self._unquoted_names else value
+            for name, value in request.parameters.items()
+        }
         try:
-            parts = [msgspec.convert(request.parameters, self.parameters_type, strict=False)]
+            parts = [msgspec.convert(parameters, self.parameters_type)]
             if self.body_type:
                 parts.append(msgspec.json.decode(request.body, type=self.body_type))
         except msgspec.ValidationError as error:
@@ -100,6 +104,15 @@ class Operation:
         if RAW_BODY in self.arguments:
             values[RAW_BODY] = request.body
         return {name: value for name, value in values.items() if value is not UNSET}
+
+    @cached_property
+    def _unquoted_names(self) -> set[str]:
+        """The integer and boolean parameters. The lax mode of msgspec would also read the year 2026 as a Unix time."""
+        kinds = (msgspec.inspect.IntType, msgspec.inspect.BoolType)
+        types = {
+            field.name: msgspec.inspect.type_info(field.type) for field in msgspec.structs.fields(self.parameters_type)
+        }
+        return {name for name, info in types.items() if isinstance(getattr(info, "type", info), kinds)}
 
     def _struct(self, suffix: str, names: Iterable[str]) -> type[Struct]:
         fields = [_struct_field(self.arguments[name]) for name in names]
@@ -130,6 +143,12 @@ def stored_id(text: str, field: str) -> str:
 def _as_text(value: object) -> object:
     if isinstance(value, int):
         return str(value).lower()
+    return value
+
+
+def _from_text(value: object) -> object:
+    if isinstance(value, str) and re.fullmatch(r"true|false|0|-?[1-9][0-9]{0,17}", value.lower()):
+        return msgspec.json.decode(value.lower())
     return value
 
 

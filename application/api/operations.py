@@ -1,6 +1,6 @@
 """The table of API operations. The HTTP routes, the OpenAPI document and both `Client` transports are derived from it."""
 
-from orderwright.application.api import dead_letters, events, orders, stock, submission
+from orderwright.application.api import dead_letters, events, labels, orders, stock, submission
 from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.scopes import Scope
@@ -20,6 +20,7 @@ _TABLE = (
     Operation("GET", "/orders", Scope.READ, orders.list_orders),
     Operation("GET", "/orders/{order_id}", Scope.READ, orders.get_order),
     Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, orders.get_parcel),
+    Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, labels.get_parcel_label),
     Operation("GET", "/parcels", Scope.READ, orders.list_parcels),
     Operation("GET", "/stock", Scope.READ, stock.list_stock),
     Operation("GET", "/stock/{sku}", Scope.READ, stock.get_stock),
@@ -39,6 +40,7 @@ _TABLE = (
     _command(parcels.ReportShortPick, "/orders/{order_id}/report-short-pick", Scope.WAREHOUSE),
     _command(parcels.MarkReadyForPickup, "/orders/{order_id}/mark-ready-for-pickup", Scope.WAREHOUSE),
     _command(parcels.MarkCollected, "/orders/{order_id}/mark-collected", Scope.WAREHOUSE),
+    _command(parcels.SetParcelDetails, "/orders/{order_id}/set-parcel-details", Scope.WAREHOUSE),
     _command(parcels.RecordDelivery, "/orders/{order_id}/record-delivery", Scope.WAREHOUSE),
     _command(stock_commands.ReceiveStock, "/stock/{sku}/receive", Scope.WAREHOUSE),
     _command(stock_commands.AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),

@@ -85,7 +85,7 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         lines=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in parcel.units),
         carrier=carrier or None,
         tracking=tracking or None,
-        tracking_url=tracking_url(carrier, tracking) or None,
+        tracking_url=(tracking_url(carrier, tracking) or parcel.tracking_url or None) if tracking else None,
         shipped_at=parcel.left_at,
     )
 

@@ -38,6 +38,7 @@ def api_backend(runtime: Runtime) -> Backend:
         intake=_once(lock, partial(intake, runtime)),
         handler=_once(lock, runtime.handler),
         dead_letters=_once(lock, runtime.dead_letter_manager),
+        labels=_once(lock, storage.label_documents),
         idempotency_keys=lambda: PostgresIdempotencyKeys(database()),
         log_data_access=lambda actor, subjects: WebUsers(database()).log_data_access(actor, subjects),
     )

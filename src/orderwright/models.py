@@ -1,5 +1,15 @@
 """The results that `Client` returns."""
 
-from orderwright.application.api.models import Customer, DeadLetter, Order, OrderLine, Page, Parcel, Stock, StockLevel
+from orderwright.application.api.models import (
+    Customer,
+    DeadLetter,
+    Document,
+    Order,
+    OrderLine,
+    Page,
+    Parcel,
+    Stock,
+    StockLevel,
+)
 
-__all__ = ["Customer", "DeadLetter", "Order", "OrderLine", "Page", "Parcel", "Stock", "StockLevel"]
+__all__ = ["Customer", "DeadLetter", "Document", "Order", "OrderLine", "Page", "Parcel", "Stock", "StockLevel"]

@@ -40,7 +40,7 @@ _IDEMPOTENCY_KEY = {
 
 
 def openapi_document() -> Schema:
-    types = [problems.Problem]
+    types: list[Any] = [problems.Problem]
     for operation in OPERATIONS.values():
         types += filter(None, [operation.parameters_type, operation.body_type, operation.result_type])
     references, schemas = msgspec.json.schema_components(types, ref_template=_REFERENCE + "{name}")
@@ -48,6 +48,7 @@ def openapi_document() -> Schema:
     for operation in OPERATIONS.values():
         description = _operation(operation, dict(zip(types, references, strict=True)), schemas)
         paths.setdefault(operation.path, {})[operation.method.lower()] = description
+    del schemas["Document"]  # a file is sent as the response body
     # An invalid order does not make its batch invalid; it gets the result `refused`.
     schemas["SubmitOrdersRequest"]["properties"]["orders"]["items"] = {"anyOf": [_ORDER, {}]}
     return {

@@ -25,6 +25,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.process import Policy
 from orderwright.events import HoldPlaced
+from tests.application.queries.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.corpus import document
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
 from tests.infrastructure.postgres.projections.helpers import catch_up
@@ -204,3 +205,12 @@ def test_a_blocked_call_times_out_and_the_client_recovers(client, database, monk
 @pytest.mark.slow
 def test_a_forked_child_reconnects_without_disturbing_its_parent(target):
     subprocess.run([sys.executable, "-c", FORKING_PROGRAM, json.dumps([target, document()])], check=True, timeout=100)
+
+
+def test_a_label_is_downloaded_unchanged_and_logged(client, shop, labels):  # noqa: F811 - a fixture
+    buy(shop)
+    stored, label = labels.of_parcel("o1", 1), client.call("get_parcel_label", order_id="o1", number=1)
+    assert (label.content, label.media_type) == (stored.content, stored.media_type)
+    assert shop.store.sql("SELECT who FROM web_openings WHERE what ~ 'label'") == [("api:shop",)]
+    with pytest.raises(NotFound):
+        client.call("get_parcel_label", order_id="o1", number=2)

@@ -57,6 +57,7 @@ def test_submit_distinguishes_new_repeated_and_conflicting_orders(api):
         ("POST", "/orders/1/refund?dry_run=true", {"json": {}}, 422),
         ("GET", f"/orders?customer={PRIVATE}", {}, 422),
         ("GET", f"/orders?cursor={PRIVATE}", {}, 422),
+        ("GET", "/orders?placed_from=2026", {}, 422),
         ("GET", "/orders/%FF", {}, 400),
         ("GET", "/events?after=999999", {}, 422),
         ("GET", "/unknown", {}, 404),

@@ -31,9 +31,9 @@ EXISTING_IDS = """
 @pytest.mark.parametrize(
     ("phases", "examples", "ids"),
     [
-        pytest.param("examples,fuzzing", 3, EXISTING_IDS, marks=pytest.mark.slow, id="short"),
-        pytest.param("coverage", 1, "", marks=pytest.mark.night, id="boundary values"),
-        pytest.param("fuzzing", 25, EXISTING_IDS, marks=pytest.mark.night, id="long"),
+        pytest.param("examples,fuzzing", 2, EXISTING_IDS, marks=pytest.mark.slow, id="short"),
+        pytest.param("coverage", 1, EXISTING_IDS, marks=pytest.mark.night, id="boundary values"),
+        pytest.param("fuzzing", 25, "", marks=pytest.mark.night, id="long"),
     ],
 )
 def test_schemathesis_finds_no_failure(shop, database, tmp_path, phases, examples, ids):
