@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.app import app
@@ -55,6 +56,7 @@ def web(
             if not is_loopback(host):
                 cli.echo(EXPOSURE_WARNING)
         if "api" in names:
+            tune_gc()  # for large batches of orders
             cli.echo(f"HTTP API: /api/v1 on port {role.port}; create a token with `orderwright tokens create`")
             if not is_loopback(host):
                 cli.echo("warning: API tokens are sent unencrypted unless a reverse proxy provides TLS")

@@ -102,6 +102,7 @@ def _listener(
             connection_limit=MAX_CONNECTIONS,
             max_request_header_size=MAX_HEADER_BYTES,
             max_request_body_size=max_body_bytes,
+            recv_bytes=65_536,
             channel_timeout=IDLE_TIMEOUT_S,
             cleanup_interval=1,
             ident="",

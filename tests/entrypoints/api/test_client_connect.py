@@ -1,11 +1,17 @@
 """How `Client.connect` chooses a transport, and how the client reports a wrong target."""
 
+import json
 import socket
+import subprocess
+import sys
 
 import pytest
 
 from orderwright import Client, Misconfigured, PermissionDenied
 from orderwright.domain.errors import Unavailable
+from orderwright.infrastructure.embedded.shared_server import embedded_server
+from tests.corpus import document
+from tests.entrypoints.api.test_client_contract import FORKING_PROGRAM
 
 
 def test_the_client_never_creates_a_database(tmp_path, monkeypatch):
@@ -13,6 +19,14 @@ def test_the_client_never_creates_a_database(tmp_path, monkeypatch):
     with pytest.raises(Misconfigured, match="there is no database"):
         Client.connect()
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.slow
+def test_a_forked_child_does_not_stop_the_embedded_database(tmp_path):
+    with embedded_server(tmp_path / ".orderwright"):
+        pass
+    command = [sys.executable, "-c", FORKING_PROGRAM, json.dumps([{}, document()])]
+    subprocess.run(command, cwd=tmp_path, check=True, timeout=100)
 
 
 def test_the_settings_can_select_the_http_api(api, monkeypatch):
