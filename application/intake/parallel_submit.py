@@ -23,9 +23,9 @@ from multiprocessing import active_children, get_context, parent_process
 from multiprocessing.context import ForkContext
 from multiprocessing.util import Finalize
 from types import TracebackType
-from typing import Self
+from typing import Protocol, Self, cast, runtime_checkable
 
-from orderwright.application.intake.submit import Acceptor, Source, SubmitSettings, batches_of, submit_batch
+from orderwright.application.intake.submit import Acceptor, Source, Stop, SubmitSettings, batches_of, submit_batch
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.support.json_documents import EndlessLineError, NumberedLine
 from orderwright.application.support.text_files import UnreadableTextError
@@ -34,9 +34,17 @@ from orderwright.domain.errors import StoreUnavailable
 MAX_PROCESSES = 4
 POLL_INTERVAL_S = 0.2
 
+
+@runtime_checkable
+class BatchSubmitter(Protocol):
+    """An intake that parses its own batches, for formats other than Orderwright's JSON."""
+
+    def submit_batch(self, lines: Sequence[NumberedLine], *, rejects: Writer, stop: Stop) -> SubmitReport: ...
+
+
 BatchResult = tuple[SubmitReport, bytes]
 """A batch's report and its rejected lines."""
-OpenIntake = Callable[[Callable[[], None]], AbstractContextManager[Acceptor]]
+OpenIntake = Callable[[Callable[[], None]], AbstractContextManager[Acceptor | BatchSubmitter]]
 """A factory for an intake that calls the given function before each append."""
 
 
@@ -152,17 +160,18 @@ class ProcessPool:
 
 
 def submit_parallel(
-    source: Source,
+    source: Source | Iterator[Sequence[NumberedLine]],
     pool: ProcessPool,
     *,
     rejects: Writer | None = None,
     on_progress: Callable[[SubmitReport], None] | None = None,
     stop: threading.Event,
 ) -> SubmitReport:
-    """Submit every line like `submit_lines`, using a process pool."""
+    """Submit a file, or batches that the caller reads, like `submit_lines` but using a process pool."""
+    batches = batches_of(cast("Source", source), pool.settings) if hasattr(source, "read") else source
     tally = Tally()
     try:
-        for part, refused in pool.submit(batches_of(source, pool.settings), stop):
+        for part, refused in pool.submit(batches, stop):
             tally.add(part)
             if rejects is not None:
                 rejects.write(refused)
@@ -185,7 +194,7 @@ class _ChildSubmitter:
         self._sequencer = sequencer
         self._open_intake = open_intake
         self._settings = settings
-        self._intake: Acceptor | None = None
+        self._intake: Acceptor | BatchSubmitter | None = None
         self._resources = ExitStack()
         self._number = 0
         Finalize(None, self._resources.close, exitpriority=1)
@@ -199,7 +208,10 @@ class _ChildSubmitter:
                 self._intake = self._resources.enter_context(
                     self._open_intake(lambda: self._sequencer.wait_for(self._number))
                 )
-            report = submit_batch(lines, self._intake, self._settings, rejects=refused, stop=self._sequencer)
+            if isinstance(self._intake, BatchSubmitter):
+                report = self._intake.submit_batch(lines, rejects=refused, stop=self._sequencer)
+            else:
+                report = submit_batch(lines, self._intake, self._settings, rejects=refused, stop=self._sequencer)
             self._sequencer.wait_for(number)  # there may have been nothing to store
         except BatchAborted:
             return None

@@ -106,6 +106,26 @@ def submit_batch(
     return tally.report()
 
 
+def store_with_retries(
+    store: Callable[[], Sequence[Outcome]], orders: int, settings: SubmitSettings, tally: Tally, stop: Stop
+) -> Sequence[Outcome]:
+    """Store a batch. If the database stays unavailable, record the reason and return no outcomes."""
+    tally.unknown += orders
+    backoff = Backoff(within_s=settings.retry_timeout_s)
+    while True:
+        try:
+            outcomes = store()
+        except (IntakeClosed, StoreUnavailable) as error:
+            if isinstance(error, IntakeClosed) or backoff.is_expired():
+                tally.stopped, tally.unreachable = error.reason, True
+                return ()
+            if stop.wait(backoff.next_delay()):
+                return ()
+        else:
+            tally.unknown -= orders
+            return outcomes
+
+
 class _Submitter:
     """Submit parsed batches with rate limiting and retries, and count the outcomes."""
 
@@ -131,27 +151,11 @@ class _Submitter:
             tally.reject(refused)
         if parsed.orders:
             self._throttle(len(parsed.orders))
-            self._count(parsed.orders, self._accept([order for _, order in parsed.orders]))
-
-    def _accept(self, orders: Sequence[OrderSubmission]) -> Sequence[Outcome]:
-        """Store the orders. If the database stays unavailable, record the reason and return no outcomes."""
-        self._tally.unknown += len(orders)
-        backoff = Backoff(within_s=self._settings.retry_timeout_s)
-        while True:
-            try:
-                outcomes = self._intake.accept(orders)
-            except IntakeClosed as error:
-                self._tally.stopped, self._tally.unreachable = error.reason, True
-                return ()
-            except StoreUnavailable as error:
-                if backoff.is_expired():
-                    self._tally.stopped, self._tally.unreachable = error.reason, True
-                    return ()
-                if self._stop.wait(backoff.next_delay()):
-                    return ()
-            else:
-                self._tally.unknown -= len(orders)
-                return outcomes
+            orders = [order for _, order in parsed.orders]
+            outcomes = store_with_retries(
+                lambda: self._intake.accept(orders), len(orders), self._settings, tally, self._stop
+            )
+            self._count(parsed.orders, outcomes)
 
     def _count(self, orders: Sequence[tuple[int, OrderSubmission]], outcomes: Sequence[Outcome]) -> None:
         for (number, _), outcome in zip(orders, outcomes, strict=False):

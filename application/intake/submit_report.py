@@ -1,5 +1,7 @@
 """The result of submitting an order file: counts, rejected lines and the exit code."""
 
+from collections import Counter
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -20,6 +22,11 @@ class RejectedLine:
     order_id: str | None
     errors: tuple[FieldError, ...]
 
+    @property
+    def reason(self) -> str:
+        """All errors as one line of text."""
+        return "; ".join(f"{error.field} {error.reason}" for error in self.errors)
+
     def to_json(self) -> bytes:
         """Encode as a JSON line: `{"line":3,"order_id":"A-1","errors":[{"field":"total","reason":"..."}]}`."""
         id_field = {"order_id": self.order_id} if self.order_id else {}
@@ -32,6 +39,9 @@ class SubmitReport:
 
     `read` counts non-blank lines. `unknown` counts orders that got no response and should be resubmitted. `differing`
     counts orders rejected because their ID exists with different content. `stopped` is the reason for stopping early.
+
+    For a shop's export, `skipped` counts orders by reason, `flagged` counts changes made in the shop, and `warnings`
+    gives each message's count and first order IDs.
     """
 
     read: int = 0
@@ -46,6 +56,9 @@ class SubmitReport:
     stopped: str | None = None
     unreachable: bool = False
     interrupted: bool = False
+    skipped: Mapping[str, int] = field(default_factory=dict)
+    flagged: int = 0
+    warnings: Mapping[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
 
 
 class Writer(Protocol):
@@ -71,6 +84,13 @@ class Tally:
     stopped: str | None = None
     unreachable: bool = False
     interrupted: bool = False
+    skipped: Counter[str] = field(default_factory=Counter)
+    flagged: int = 0
+    warnings: dict[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
+
+    def warn(self, message: str, *order_ids: str, count: int = 1) -> None:
+        earlier, first = self.warnings.get(message, (0, ()))
+        self.warnings[message] = earlier + count, (*first, *order_ids)[:MAX_REPORTED_REJECTIONS]
 
     def reject(self, refused: RejectedLine, *, is_known: bool = False) -> None:
         if is_known:
@@ -94,6 +114,10 @@ class Tally:
         self.bytes_read += part.bytes_read
         self.first_differing = [*self.first_differing, *part.first_differing][:MAX_REPORTED_REJECTIONS]
         self.first_refused = [*self.first_refused, *part.first_refused][:MAX_REPORTED_REJECTIONS]
+        self.skipped.update(part.skipped)
+        self.flagged += part.flagged
+        for message, (count, order_ids) in part.warnings.items():
+            self.warn(message, *order_ids, count=count)
         self.stopped, self.unreachable = part.stopped, part.unreachable
 
     def report(self) -> SubmitReport:
@@ -110,6 +134,9 @@ class Tally:
             stopped=self.stopped,
             unreachable=self.unreachable,
             interrupted=self.interrupted,
+            skipped=dict(self.skipped),
+            flagged=self.flagged,
+            warnings=dict(self.warnings),
         )
 
 

@@ -29,6 +29,7 @@ CHECKS: Mapping[Kind, KindCheck] = {
     Kind.DISPUTE: KindCheck("disputes"),
     Kind.UNDELIVERED: KindCheck("undelivered parcels"),
     Kind.VOIDED_LABEL: KindCheck("voided labels"),
+    Kind.SHOP_CHANGE: KindCheck("shop changes"),
     Kind.HOLD: KindCheck("holds"),
     Kind.FAILED_EMAIL: KindCheck("failed email"),
 }

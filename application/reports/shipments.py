@@ -30,6 +30,7 @@ class ShipmentRow(NamedTuple):
     status: str
     shipped_at: str
     position: int
+    shop_order_id: str
 
 
 def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
@@ -39,33 +40,33 @@ def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
         for recorded in store.read({recorded.stream: 0 for recorded in page}):
             parcels[recorded.stream] = DECIDER.evolve(parcels[recorded.stream], recorded.event)
         order_ids = {parcel.created.order_id for parcel in parcels.values() if parcel.created}
-        line_ids = _line_ids(store, order_ids)
+        orders = _orders(store, order_ids)
         for recorded in page:
-            yield from _rows(recorded, parcels[recorded.stream], line_ids, period)
+            yield from _rows(recorded, parcels[recorded.stream], orders, period)
 
 
-def _line_ids(store: HistoryStore, order_ids: set[str]) -> dict[tuple[str, int], str]:
-    """Return the shop's line IDs by encoded order ID and line number."""
+def _orders(store: HistoryStore, order_ids: set[str]) -> dict[str, OrderPlaced]:
+    """Return the orders by encoded ID."""
     events = (recorded.event for recorded in store.read({order_stream(order_id): 0 for order_id in order_ids}))
-    placed = (event for event in events if isinstance(event, OrderPlaced))
-    return {(order.order_id, line.number): line.line_id for order in placed for line in order.lines}
+    return {event.order_id: event for event in events if isinstance(event, OrderPlaced)}
 
 
 def _rows(
-    recorded: RecordedEvent, parcel: Fulfillment, line_ids: Mapping[tuple[str, int], str], period: Period
+    recorded: RecordedEvent, parcel: Fulfillment, orders: Mapping[str, OrderPlaced], period: Period
 ) -> Iterator[ShipmentRow]:
     order_id, _, number = recorded.stream.removeprefix("fulfillment-").rpartition("+")
     event, warehouse = recorded.event, parcel.created.warehouse if parcel.created else ""
     carrier, tracking = (parcel.carrier, parcel.tracking or "") if parcel.is_numbered else ("", "")
     if isinstance(event, SentAnyway) and event.tracking not in {"", parcel.tracking}:
         carrier, tracking = event.carrier, event.tracking
+    line_ids = {line.number: line.line_id for line in orders[order_id].lines}
     for units in parcel.units:
         yield ShipmentRow(
             date=period.day_of(recorded),
             order_id=decode_id(order_id),
             parcel=int(number),
             line=units.line,
-            line_id=line_ids[order_id, units.line],
+            line_id=line_ids[units.line],
             sku=decode_id(units.sku),
             quantity=units.quantity,
             warehouse=warehouse,
@@ -74,6 +75,7 @@ def _rows(
             status=_status(parcel) if warehouse else "digital",
             shipped_at=period.format_time(event.at),
             position=recorded.position,
+            shop_order_id=orders[order_id].shop_order_id or decode_id(order_id),
         )
 
 

@@ -22,7 +22,9 @@ _NESTED_MODELS: Mapping[str, type[BaseModel]] = {
     "fees": Fee,
     "settled": Settled,
 }
-_VERBATIM_FIELDS = frozenset({"order_id", "customer_id", "line_id", "sku", "currency", "country", "shipping_policy"})
+_VERBATIM_FIELDS = frozenset(
+    {"order_id", "customer_id", "line_id", "shop_order_id", "sku", "currency", "country", "shipping_policy"}
+)
 
 
 def as_utf8(raw: bytes) -> bytes:

@@ -235,6 +235,10 @@ class OrderSubmission(Part):
         Timestamp | None,
         Field(description="Time at which the customer placed the order.", examples=["2026-12-06T10:37:31-05:00"]),
     ] = None
+    shop_order_id: Annotated[
+        Key | None,
+        Field(description="An imported order's ID in the shop, for the shipments report.", examples=["6798481555755"]),
+    ] = None
     channel: Annotated[Label | None, Field(description="Sales channel.", examples=["web", "Amazon.de"])] = None
     tags: Annotated[tuple[Label, ...], Field(max_length=MAX_PARTS, description="Custom tags.")] = ()
     fields: Annotated[

@@ -4,9 +4,12 @@ This module also hashes the order's content, so that the pipeline can tell a res
 with the same ID.
 """
 
+import re
+from collections import Counter
 from datetime import UTC, datetime, tzinfo
 from hashlib import sha256
 from itertools import count
+from unicodedata import normalize
 
 import orjson
 
@@ -21,7 +24,8 @@ from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import NO_ADDRESS, Address, Money, OrderLine
 
-_UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax"}
+_ADDRESS_SEPARATORS = re.compile(r"[\s,.]")
+_UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax", "shop_order_id"}
 """`shipping_tax` only breaks `tax` down, and a shop that starts to send it may resubmit older orders."""
 
 
@@ -32,10 +36,23 @@ def content_hash(order: OrderSubmission) -> str:
     schema field leaves old hashes unchanged. It also omits metadata that may vary between submissions. The event stores
     only a keyed digest of the hash, which reveals nothing without the customer's key.
     """
+    if order.shop_order_id and order.payment is None:
+        return _shipment_hash(order)
     content = order.model_dump(exclude=_UNHASHED_FIELDS, exclude_defaults=True)
     for line in content["lines"]:
         line.pop("line_id", None)  # a shop that starts to send it may resubmit older orders
     return sha256(orjson.dumps(content, option=orjson.OPT_SORT_KEYS)).hexdigest()
+
+
+def _shipment_hash(order: OrderSubmission) -> str:
+    """Hash only what ships where, because a shop's CSV and JSON differ in detail, line order and even currency."""
+    units = Counter[str]()
+    for line in order.lines:
+        units[line.sku] += line.quantity
+    to = order.ship_to
+    parts = (to.name, to.company, to.street, to.street2, to.city, to.postal_code, to.country) if to else ()
+    address = _ADDRESS_SEPARATORS.sub("", normalize("NFC", "|".join([part or "" for part in parts])).casefold())
+    return sha256(orjson.dumps([sorted(units.items()), address, order.service])).hexdigest()
 
 
 def customer_identity(order: OrderSubmission) -> CustomerIdentity:
@@ -82,6 +99,7 @@ def to_placed(
         tags=order.tags,
         letters=optional_emails,
         amount_step=amount_step,
+        shop_order_id=order.shop_order_id or "",
         pickup_at=order.pickup_at or "",
     )
 

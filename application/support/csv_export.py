@@ -10,13 +10,18 @@ _FORMULA_START = re.compile('(^|[;\t\r\n])(?=[\\s"]*[=+\\-@\uff1d\uff0b\uff0d\uf
 """In some locales, spreadsheets also start a cell after a semicolon, and accept full-width signs."""
 
 
+def escape_formula(text: str) -> str:
+    """Put an apostrophe before text that a spreadsheet could run as a formula."""
+    return _FORMULA_START.sub(r"\1'", text)
+
+
 def csv_chunks(columns: Sequence[str], rows: Iterable[Iterable[object]]) -> Iterator[str]:
     """Yield the header and rows in chunks. Text that could be a formula gets an apostrophe; numbers are unchanged."""
     buffer = StringIO()
     writer = csv.writer(buffer)
     writer.writerow(columns)
     for row in rows:
-        writer.writerow([_FORMULA_START.sub(r"\1'", value) if isinstance(value, str) else value for value in row])
+        writer.writerow([escape_formula(value) if isinstance(value, str) else value for value in row])
         if buffer.tell() >= _CHUNK_LENGTH:
             yield buffer.getvalue()
             buffer.seek(0)

@@ -4,6 +4,7 @@ import csv
 import re
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
@@ -17,6 +18,7 @@ T = TypeVar("T")
 
 _HEADER_SEARCH_LINES = 20
 _MAX_WARNINGS = 10
+_MAX_OMITTED_CELLS = 10  # a line that lacks more cells than this is part of a row
 _DELIMITERS = ",;\t|"
 _NUMBER = re.compile(r"[+-]?[0-9][0-9.,]*")
 _SPLIT_NUMBER = re.compile(r"[+-]?[1-9][0-9]{0,2},[0-9]{3}(\.[0-9]+)?")
@@ -28,13 +30,14 @@ class Column:
     """A column to read. Headers match regardless of case, spacing, punctuation and a unit in brackets.
 
     For text, a header with the column's own name takes precedence over synonyms. Two matches for a `numeric` column
-    are always an error.
+    are always an error. An `exact` column also compares the text in brackets, as in `City (Shipping)`.
     """
 
     name: str
     synonyms: Sequence[str] = ()
     required: bool = True
     numeric: bool = False
+    exact: bool = False
 
 
 class Row(NamedTuple):
@@ -78,27 +81,51 @@ class Table:
         omitted = self._warning_count - len(self._warnings)
         return self._warnings + ([f"... and {omitted} more warnings"] if omitted else [])
 
-    def _rows(self) -> Iterator[Row]:
+    @contextmanager
+    def open(
+        self, text: TextLines, *, literal_quotes: bool = False, check_end: bool = False
+    ) -> "Iterator[tuple[Header, Iterator[tuple[int, list[str]]]]]":
+        """Give the header, and all cells of each row with its line number, in one pass. Raises `CommandRefused`.
+
+        With `literal_quotes`, a tab-separated file may have unescaped quotes. `check_end` rejects a file that appears
+        to be cut off inside its last row.
+        """
         self._warnings, self._warning_count = [], 0
-        text = TextLines(self._path)
         source = iter(text)
         lines = map(strip_invisible, source)
         try:
             header = self._find_header(lines)
-            known = header.indexes.values()
-            others = [(i, name or f"column {i + 1}") for i, name in enumerate(header.names) if i not in known]
-            absent = {column.name: "" for column in self._columns}
-            for location, cells in _aligned(header, self._records(header, lines)):
-                values = absent | {name: cells[index] for name, index in header.indexes.items()}
-                yield Row(location, values, [name for index, name in others if cells[index]])
+            records = self._records(
+                header, map(_escape_quotes, lines) if literal_quotes and header.delimiter == "\t" else lines
+            )
+            yield header, _aligned(header, self._complete(header, records, text) if check_end else records, self._at)
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None
         finally:
             source.close()
-        if text.was_guessed:
-            self.warn(f"{self._path} is not UTF-8; it was read as Windows-1252")
+        for notice in text.notices:
+            self.warn(notice)
 
-    def _find_header(self, lines: Iterator[str]) -> "_Header":
+    def _rows(self) -> Iterator[Row]:
+        with self.open(TextLines(self._path)) as (header, rows):
+            known = header.indexes.values()
+            others = [(i, name or f"column {i + 1}") for i, name in enumerate(header.names) if i not in known]
+            absent = {column.name: "" for column in self._columns}
+            for line, cells in rows:
+                values = absent | {name: cells[index] for name, index in header.indexes.items()}
+                yield Row(self._at(line), values, [name for index, name in others if cells[index]])
+
+    def _complete(
+        self, header: "Header", records: Iterator[tuple[int, list[str]]], text: TextLines
+    ) -> Iterator[tuple[int, list[str]]]:
+        line, cells = header.line, header.names
+        for line, cells in records:
+            yield line, cells
+        if text.ends_mid_line and len(cells) < len(header.names):
+            advice = "export it again, or add a line break if the row is complete"
+            raise CommandRefused(f"the file appears to be cut off inside this row; {advice}", field=self._at(line))
+
+    def _find_header(self, lines: Iterator[str]) -> "Header":
         required = [column.name for column in self._columns if column.required]
         titles: list[str] = []
         hint, fewest_missing = "", len(required)
@@ -116,7 +143,7 @@ class Table:
                     rivals = " and ".join(repr(names[index][:40]) for index in indexes[:2])
                     raise CommandRefused(f"{rivals} could both be {name}; remove one column", field=self._at(number))
             numeric = [matches[column.name][0] for column in self._columns if column.numeric and column.name in matches]
-            header = _Header(number, delimiter, names, {name: found[0] for name, found in matches.items()}, numeric)
+            header = Header(number, delimiter, names, {name: found[0] for name, found in matches.items()}, numeric)
             self._check_titles(header, titles)
             return header
         raise CommandRefused(f"no header row with the columns {', '.join(required)}{hint}", field=str(self._path))
@@ -128,11 +155,14 @@ class Table:
             accepted = {normalize_header(column.name)}
             if column.numeric or accepted.isdisjoint(normalized):
                 accepted.update(map(normalize_header, column.synonyms))
-            if indexes := [index for index, name in enumerate(normalized) if name in accepted]:
+            indexes = [index for index, name in enumerate(normalized) if name in accepted]
+            if column.exact:
+                indexes = _exact_matches(column.name, names, indexes)
+            if indexes:
                 matches[column.name] = indexes
         return matches
 
-    def _check_titles(self, header: "_Header", titles: Sequence[str]) -> None:
+    def _check_titles(self, header: "Header", titles: Sequence[str]) -> None:
         """Reject data above the header, where sorting a whole sheet can leave it."""
         for number, line in enumerate(titles, 1):
             cells = _split(line, header.delimiter)
@@ -141,20 +171,20 @@ class Table:
             if any(cells) and not line.startswith("sep="):
                 self.warn(f"{self._at(number)} is above the header and was skipped")
 
-    def _records(self, header: "_Header", lines: Iterator[str]) -> Iterator[tuple[str, list[str]]]:
-        """Yield each record with the location of its first line, skipping repeated headers and code fences."""
+    def _records(self, header: "Header", lines: Iterator[str]) -> Iterator[tuple[int, list[str]]]:
+        """Yield each record with the number of its first line, skipping repeated headers and code fences."""
         terminated = (line + "\n" for line in lines)
         reader = csv.reader(terminated, delimiter=header.delimiter, skipinitialspace=True, strict=True)
         start = header.line + 1
         try:
             for record in reader:
-                end, cells = header.line + reader.line_num, [cell.strip() for cell in record]
+                end, cells = header.line + reader.line_num, list(map(str.strip, record))
                 # A later stray quote, such as an inch mark, can close an open one and make the file valid CSV.
                 spanned = header.delimiter.join(record).split("\n") if end > start else ()
-                if spanned and sum(header.resembles_data(line.split(header.delimiter)) for line in spanned) > 1:
+                if spanned and sum(map(header.resembles_row, spanned)) > 1:
                     raise CommandRefused(_UNCLOSED_QUOTE, field=self._at(start))
                 if any(cells) and cells not in (header.names, ["```"]):
-                    yield self._at(start), cells
+                    yield start, cells
                 start = end + 1
         except csv.Error as error:
             raise CommandRefused(
@@ -166,27 +196,58 @@ class Table:
         return f"{self._path} line {line}"
 
 
+def header_candidates(text: TextLines) -> list[list[str]]:
+    """Split the lines that could be the header, each at its most frequent delimiter. Raises `UnreadableTextError`."""
+    with closing(iter(text)) as source:
+        lines = list(map(strip_invisible, islice(source, _HEADER_SEARCH_LINES)))
+    try:
+        return [_split(line, max(_DELIMITERS, key=line.count)) for line in lines]
+    except csv.Error as error:
+        raise UnreadableTextError(str(error)) from None
+
+
 def normalize_header(name: str) -> str:
     """Reduce `On Hand`, `on_hand` and `OnHand (units)` to `onhand`."""
     return re.sub(r"\([^()]*\)|\[[^\[\]]*\]|[\W_]", "", name).casefold()
 
 
-class _Header(NamedTuple):
+class Header(NamedTuple):
     line: int
     delimiter: str
     names: list[str]
     indexes: Mapping[str, int]
     numeric: Sequence[int]
 
+    def resembles_row(self, line: str) -> bool:
+        cells = line.split(self.delimiter)
+        return len(cells) >= len(self.names) - _MAX_OMITTED_CELLS and self.resembles_data(cells)
+
     def resembles_data(self, cells: Sequence[str]) -> bool:
         return bool(self.numeric) and all(i < len(cells) and _NUMBER.fullmatch(cells[i].strip()) for i in self.numeric)
+
+
+def _exact_matches(wanted: str, names: Sequence[str], candidates: list[int]) -> list[int]:
+    def key(name: str) -> str:
+        return re.sub(r"[^\w%]|_", "", name).casefold()
+
+    return [i for i in candidates if names[i] == wanted] or [i for i in candidates if key(names[i]) == key(wanted)]
+
+
+def _escape_quotes(line: str) -> str:
+    """Quote the cells of a tab-separated line that only start with a quote, such as `"Dawn" poster`."""
+    if '"' not in line:
+        return line
+    cells = map(str.strip, line.split("\t"))
+    return "\t".join(c if re.fullmatch('"(?:[^"]|"")*+"|[^"]*', c) else '"' + c.replace('"', '""') + '"' for c in cells)
 
 
 def _split(line: str, delimiter: str) -> list[str]:
     return [cell.strip() for cell in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), ())]
 
 
-def _aligned(header: _Header, records: Iterable[tuple[str, list[str]]]) -> Iterator[tuple[str, list[str]]]:
+def _aligned(
+    header: Header, records: Iterable[tuple[int, list[str]]], locate: Callable[[int], str]
+) -> Iterator[tuple[int, list[str]]]:
     """Pad short rows, and reject rows in which an unquoted delimiter may have shifted the cells.
 
     Surplus empty cells are allowed only if every row has as many. `1,200` counts as two cells only if every row is
@@ -194,13 +255,13 @@ def _aligned(header: _Header, records: Iterable[tuple[str, list[str]]]) -> Itera
     """
     width, lengths = len(header.names), set()
     surplus = split = None
-    for location, cells in records:
+    for line, cells in records:
         lengths.add(len(cells))
         if len(cells) > width and (surplus is None or any(cells[width:])):
             surplus = CommandRefused(
                 f"{len(cells)} cells, but the header has {width}; "
                 f"remove thousands separators, and quote text that contains {header.delimiter!r}",
-                field=location,
+                field=locate(line),
             )
         if surplus and (len(lengths) > 1 or any(cells[width:])):
             raise surplus
@@ -209,10 +270,10 @@ def _aligned(header: _Header, records: Iterable[tuple[str, list[str]]]) -> Itera
                 split = CommandRefused(
                     f"{number} could be one number or two cells; "
                     "remove the thousands separator, or separate the columns with semicolons",
-                    field=location,
+                    field=locate(line),
                 )
                 if pair[1] == "000" or not header.names[index + 1]:
                     raise split
         if split and lengths != {width}:
             raise split
-        yield location, cells + [""] * (width - len(cells))
+        yield line, cells + [""] * (width - len(cells))

@@ -78,22 +78,32 @@ class TextLines:
     or `UnreadableTextError` for compressed input or an overlong line.
     """
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
+    def __init__(self, path: Path, encoding: str | None = None) -> None:
+        self.path = path
+        self._encoding = encoding
         self.was_guessed = False
+        self.ends_mid_line = False
+        self.notices: list[str] = []
+
+    @property
+    def code_page(self) -> str | None:
+        """The legacy encoding of the lines read so far, or None for Unicode."""
+        name = _FALLBACK_ENCODING if self.was_guessed else codecs.lookup(self._encoding or "utf-8").name
+        return None if name.startswith("utf") else name
 
     def __iter__(self) -> Generator[str, None, None]:
-        with self._path.open("rb", buffering=0) as file:
+        with self.path.open("rb", buffering=0) as file:
             utf8 = codecs.getincrementaldecoder("utf-8")(errors="surrogateescape")
             decoder = io.IncrementalNewlineDecoder(utf8, translate=True)
             number, rest = 1, ""
-            for chunk in chain(as_utf8(iter(lambda: file.read(CHUNK), b"")), [None]):
+            for chunk in chain(as_utf8(iter(lambda: file.read(CHUNK), b""), self._encoding), [None]):
                 *lines, rest = (rest + decoder.decode(chunk or b"", final=chunk is None)).split("\n")
                 yield from map(self._decode_legacy, lines)
                 number += len(lines)
                 if len(rest) > MAX_LINE_LENGTH:
                     raise UnreadableTextError(f"line {number} does not end within {MAX_LINE_LENGTH} characters")
             if rest:
+                self.ends_mid_line = True
                 yield self._decode_legacy(rest)
 
     def _decode_legacy(self, line: str) -> str:
@@ -104,5 +114,6 @@ class TextLines:
             line.encode()
         except UnicodeEncodeError:
             self.was_guessed = True
+            self.notices = [f"{self.path} is not UTF-8; it was read as Windows-1252"]
             return line.encode(errors="surrogateescape").decode(_FALLBACK_ENCODING, errors="replace")
         return line

@@ -29,6 +29,7 @@ class HoldReason(StrEnum):
     BUSINESS_RULE = "BUSINESS_RULE"
     SHIPPING_LABEL = "SHIPPING_LABEL"
     OTHER = "OTHER"
+    SHOP_CHANGE = "SHOP_CHANGE"
 
 
 class CancelReason(StrEnum):
@@ -131,6 +132,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     letters: tuple[OptionalEmail, ...] = ()
     amount_step: int = 1
     pickup_at: str = ""
+    shop_order_id: str = ""
 
     def round_down(self, amount: int) -> int:
         """Round a running total down to an amount that the gateway accepts."""

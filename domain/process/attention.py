@@ -12,13 +12,15 @@ from msgspec import Struct
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import HoldReason
 from orderwright.domain.process import non_gateway_refunds
 from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import parcel_value, units_by_line
-from orderwright.domain.process.events import Debt
+from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
+from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refunded_units
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
@@ -35,6 +37,7 @@ class Kind(StrEnum):
     DISPUTE = "dispute"
     UNDELIVERED = "undelivered"
     VOIDED_LABEL = "voided_label"
+    SHOP_CHANGE = "shop_change"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     DEAD_LETTER = "dead_letter"
@@ -57,6 +60,7 @@ _LABELS = {
     Kind.UNPAID: "Shipped, not paid",
     Kind.SHIPPED_AFTER_CANCEL: "Shipped after cancellation",
     Kind.UNDELIVERED: "Lost or returned",
+    Kind.SHOP_CHANGE: "Changed in the shop",
     Kind.HOLD: "On hold",
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",
@@ -67,6 +71,7 @@ _DISMISSIBLE = {
     Kind.SHORTFALL,
     Kind.DISPUTE,
     Kind.UNDELIVERED,
+    Kind.SHOP_CHANGE,
     Kind.HOLD,
     Kind.FAILED_EMAIL,
 }
@@ -102,6 +107,7 @@ def order_items(view: OrderView) -> list[Item]:
         _disputes,
         _undelivered,
         _voided_labels,
+        _shop_changes,
         _holds,
         _failed_emails,
     )
@@ -128,7 +134,9 @@ def money_owed(view: OrderView) -> list[Item]:
             "outside",
             outside,
             f"to {payers} after a cancellation or refund",
-            "Refund or credit it there, then record it as settled.",
+            "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
+            if view.process.shop_changes
+            else "Refund or credit it there, then record it as settled.",
         ),
     ]
 
@@ -300,8 +308,33 @@ def _voided_labels(view: OrderView) -> Iterator[Item]:
             )
 
 
+def _shop_changes(view: OrderView) -> Iterator[Item]:
+    """Yield the changes made in the shop, unless the order was cancelled before anything shipped."""
+    for number, (change, _) in enumerate(view.process.shop_changes, 1):
+        key = f"shop-{number}"
+        action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
+        command = _command(view, "attention dismiss", f"{key} --reason ...")
+        if not can_still_ship(view):
+            if not has_shipped(view):
+                return
+            action = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
+        elif change in {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.FULFILLED}:
+            action = "Cancel it here too. To ship it anyway, release its hold and dismiss this item."
+            command = _command(view, "orders cancel", "--reason other")
+        yield Item(
+            kind=Kind.SHOP_CHANGE,
+            key=key,
+            tag=f"{change.label} in the shop",
+            problem=f"The order was {change.label} in the shop after its import",
+            action=action,
+            command=command,
+        )
+
+
 def _holds(view: OrderView) -> Iterator[Item]:
     for reason, hold in () if view.order.closed else view.order.holds.items():
+        if reason is HoldReason.SHOP_CHANGE and {item.key for item in _shop_changes(view)} - view.process.dismissed:
+            continue  # the change itself is listed
         problem = f"On hold ({reason.replace('_', ' ').lower()})"
         if cause := hold_cause(view, reason):
             problem += f": {cause}"

@@ -4,6 +4,7 @@ They are stored permanently, so a schema change needs an upcaster.
 """
 
 from datetime import datetime
+from enum import StrEnum
 from typing import Literal
 
 from orderwright.domain.event import TimelineEvent
@@ -125,6 +126,35 @@ class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
         return f"{self.item} dismissed from the needs-attention list"
 
 
+class ShopChange(StrEnum):
+    """What happened to an order in the shop after it was imported."""
+
+    CANCELLED = "cancelled"
+    REFUNDED = "refunded"
+    PARTIALLY_REFUNDED = "partially_refunded"
+    FULFILLED = "fulfilled"
+    PARTIALLY_FULFILLED = "partially_fulfilled"
+    UNPAID = "unpaid"
+    EDITED = "edited"
+
+    @property
+    def label(self) -> str:
+        """The words that complete "the order was"."""
+        return "marked as unpaid" if self is ShopChange.UNPAID else self.replace("_", " ")
+
+
+class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True):
+    """The order changed in the shop after its import. `revision` is a keyed digest that tells edits apart."""
+
+    change: ShopChange
+    revision: str
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{self.change.label} in the shop"
+
+
 class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
     """A refund exceeded what the gateway collected, so `amount` is owed to a gift card, marketplace or similar.
 
@@ -158,7 +188,7 @@ class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True):
 
 
 StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
-ProcessEvent = StepEvent | AttentionDismissed | OutsideRefundApproved | MoneyOwedSettled
+ProcessEvent = StepEvent | AttentionDismissed | OutsideRefundApproved | MoneyOwedSettled | ShopChangeDetected
 
 
 def _format_run(event: StepEvent) -> str:

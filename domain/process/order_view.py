@@ -18,6 +18,8 @@ from orderwright.domain.process.events import (
     MoneyOwedSettled,
     OutsideRefundApproved,
     ProcessEvent,
+    ShopChange,
+    ShopChangeDetected,
     StepDiscarded,
     StepEvent,
     StepFailed,
@@ -35,7 +37,7 @@ class Process(Struct, frozen=True, kw_only=True):
     """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys.
 
     The other fields feed the needs-attention list: the error codes of rejected emails, the keys of dismissed items,
-    the refunds owed outside the gateway, and the minor units settled per debt.
+    the changes made in the shop, the refunds owed outside the gateway, and the minor units settled per debt.
     """
 
     done: frozenset[LocalRunKey] = frozenset()
@@ -43,6 +45,7 @@ class Process(Struct, frozen=True, kw_only=True):
     discarded: frozenset[LocalRunKey] = frozenset()
     rejected_emails: tuple[str, ...] = ()
     dismissed: frozenset[str] = frozenset()
+    shop_changes: tuple[tuple[ShopChange, str], ...] = ()
     outside_refunds: tuple[OutsideRefundApproved, ...] = ()
     settled: Mapping[Debt, int] = field(default_factory=dict)
 
@@ -134,6 +137,8 @@ def evolve_process(process: Process, event: ProcessEvent) -> Process:
     match event:
         case AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
+        case ShopChangeDetected():
+            return replace(process, shop_changes=(*process.shop_changes, (event.change, event.revision)))
         case OutsideRefundApproved():
             return replace(process, outside_refunds=(*process.outside_refunds, event))
         case MoneyOwedSettled():

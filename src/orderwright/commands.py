@@ -21,9 +21,11 @@ from orderwright.application.commands.payments import (
     WithdrawRefund,
 )
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
+from orderwright.application.commands.shop_changes import FlagShopChange
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment import RefundReason
+from orderwright.domain.process import ShopChange
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address, Money, Units
 
@@ -42,6 +44,7 @@ __all__ = [
     "DeliveryOutcome",
     "DismissItem",
     "Effect",
+    "FlagShopChange",
     "HoldOrder",
     "HoldReason",
     "KeyConflict",
@@ -59,6 +62,7 @@ __all__ = [
     "SetParcelDetails",
     "SettleMoneyOwed",
     "ShipParcel",
+    "ShopChange",
     "Status",
     "StockChange",
     "Units",

@@ -13,7 +13,7 @@ ALLOWED_AFTER_CLOSE = {
     *("OutcomeUnknown", "OperationNotDone", "SentAnyway", "PaymentSyncRequested", "PaymentSynced"),
     *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
-    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"),
+    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
 }
 SIDE_EFFECT_TABLES = (
     "authorizations",

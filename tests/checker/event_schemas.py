@@ -39,6 +39,7 @@ HOLDS = {
     "INCORRECT_ADDRESS",
     "INVENTORY_OUT_OF_STOCK",
     "UNKNOWN_DELIVERY_DATE",
+    "SHOP_CHANGE",
     "PAYMENT_REVIEW",
     "BUSINESS_RULE",
     "SHIPPING_LABEL",
@@ -211,6 +212,7 @@ SHAPES |= {
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
     "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
+    "ShopChangeDetected": {"change": "nonblank", "revision": "text", "by": "nonblank", "at": "timestamp"},
     "MoneyOwedSettled": {"debt": {"outside", "overpayment", "external_refund"}, "amount": MONEY, **_DECIDED_2},
     "OutsideRefundApproved": {
         "amount": MONEY,
@@ -267,7 +269,9 @@ SHAPES_3: dict[str, dict[str, Any]] = {
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }
 SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
-SHAPES_5: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_4["OrderPlaced"], "pickup_at?": "nonblank"}}
+SHAPES_5: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {**SHAPES_4["OrderPlaced"], "pickup_at?": "nonblank", "shop_order_id?": "nonblank"}
+}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5}
 META = {
     "command_id": "nonblank",

@@ -329,7 +329,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
     done: set[tuple[str, int, int]] = set()
     failed: set[tuple[str, int, int]] = set()
     for event in events:
-        if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"}:
+        if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"}:
             continue
         run = (event.data["step"], event.data["part"], event.data["ordinal"])
         match event.type:

@@ -6,7 +6,7 @@ from orderwright.application.projections import order_summary
 from orderwright.domain.process import OrderStreamEvent
 
 IGNORED = {
-    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"),
+    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *("CaptureStarted", "VoidStarted", "VoidFailed", "Disputed", "DisputeDecided"),
     *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),

@@ -1,0 +1,46 @@
+"""The command that reports a change made in the shop after an order was imported."""
+
+from dataclasses import dataclass
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
+from orderwright.application.commands.validation import one_of
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process import OrderView, process_stream
+from orderwright.domain.process.events import ShopChange, ShopChangeDetected
+from orderwright.domain.process.shop_changes import can_still_ship, needs_review
+from orderwright.domain.process.steps.context import Changes, on_order, require_placed
+
+
+@dataclass(frozen=True, kw_only=True)
+class FlagShopChange(OrderCommand):
+    """Hold an order that changed in the shop, and add it to the needs-attention list.
+
+    A change that was already flagged has no effect. Nor has an expected one, such as `fulfilled` after shipping.
+
+    Args:
+        order_id: The shop's order ID.
+        change: What happened in the shop.
+        revision: Any text that tells one edit from the next. Only a keyed digest of it is stored.
+    """
+
+    operation = "shop-change"
+    records = (ShopChangeDetected,)
+
+    change: ShopChange
+    revision: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"change": one_of(ShopChange, self.change, "change")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        owner = require_placed(view).person.owner
+        key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
+        revision = key.digest(ascii(self.revision))[:16] if key else ""
+        if (self.change, revision) in view.process.shop_changes or not needs_review(view, self.change):
+            return ()
+        event = ShopChangeDetected(change=self.change, revision=revision, by=context.actor, at=context.now)
+        hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, note="", by=context.actor, at=context.now)
+        return ((process_stream(view.order_id), (event,)), *(on_order(view, hold) if can_still_ship(view) else ()))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return earlier.find(ShopChangeDetected)[0].change is self.change

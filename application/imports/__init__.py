@@ -1,0 +1,1 @@
+"""Convert the order exports of shops and marketplaces, and submit them."""

@@ -1,0 +1,119 @@
+"""Turn the amounts of an exported order into submission amounts that add up to what the customer paid.
+
+Exports rarely say whether prices include tax, or whether the order's discount includes the line discounts. The total
+decides between these interpretations. An order that matches none of them is rejected.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from orderwright.application.submission.totals import spread
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.values import Money
+
+
+class TotalMismatch(CommandRefused):
+    """The rows of an order do not account for its total."""
+
+
+@dataclass(slots=True, kw_only=True)
+class ExportedLine:
+    """An order line. `amount` is the price of all units after `discount`."""
+
+    sku: str
+    name: str
+    quantity: int
+    amount: int
+    discount: int = 0
+    tax: int = 0
+    digital: bool = False
+    line_id: str = ""
+    text: str = ""
+    weight_g: int = 0
+
+
+@dataclass(slots=True, kw_only=True)
+class ExportedAmounts:
+    """An order's amounts in minor units. None means that the export does not say.
+
+    `tax` covers the lines, shipping and fees. `subtotal` is the price of the lines after all discounts.
+    """
+
+    currency: str
+    lines: list[ExportedLine] = field(default_factory=list)
+    fees: list[tuple[str, int]] = field(default_factory=list)
+    shipping: int = 0
+    shipping_tax: int = 0
+    tax: int = 0
+    tax_included: bool | None = None
+    discount: int = 0
+    subtotal: int | None = None
+    total: int | None = None
+
+
+def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
+    """Return the order-level amounts of the submission, and move tax into the lines. Raises `CommandRefused`."""
+    lines = amounts.lines
+    goods, line_tax = sum([line.amount for line in lines]), sum([line.tax for line in lines])
+    tax, base = max(amounts.tax, line_tax), goods + sum([amount for _, amount in amounts.fees])
+    candidates = [
+        (base + shipping - discount + added, discount, shipping, added)
+        for discount, shipping in _discount_and_shipping(amounts, goods)
+        for added in _added_tax(amounts, tax)
+    ]
+    total = candidates[0][0] if amounts.total is None else amounts.total
+    expected, discount, shipping, added = min(candidates, key=lambda candidate: abs(candidate[0] - total))
+    if abs(total - expected) > len(lines) + bool(shipping):
+        raise _mismatch("total", total, expected, amounts.currency)
+    if added:
+        for line in lines:
+            line.amount += line.tax
+    elif tax and not line_tax and goods > discount:
+        on_goods = tax * (goods - discount) // (goods - discount + max(shipping, 0))
+        for line, share in zip(lines, spread(on_goods, [line.amount for line in lines]), strict=True):
+            line.tax = share
+    fees, order_tax = [*amounts.fees, ("Rounding", total - expected)], added and added - line_tax
+    return {
+        "shipping": shipping,
+        "total": total,
+        "tax": order_tax,
+        "shipping_tax": min(amounts.shipping_tax, order_tax),
+        "discount": discount - sum([amount for _, amount in fees if amount < 0]),
+        "fees": [{"name": name, "amount": amount} for name, amount in fees if amount > 0],
+    }
+
+
+def _added_tax(amounts: ExportedAmounts, tax: int) -> tuple[int, ...]:
+    if amounts.tax_included is None:
+        return tax, 0
+    return (0,) if amounts.tax_included else (tax,)
+
+
+def _discount_and_shipping(amounts: ExportedAmounts, goods: int) -> Iterator[tuple[int, int]]:
+    """Yield the possible pairs of the order-level discount on goods and the shipping fee after its discount."""
+    on_lines = sum([line.discount for line in amounts.lines])
+    discounts = [amounts.discount]
+    if 0 < on_lines <= amounts.discount:
+        discounts.append(amounts.discount - on_lines)
+    if amounts.subtotal is None:
+        yield from ((discount, amounts.shipping) for discount in discounts)
+        return
+    on_goods, tolerance = goods - amounts.subtotal, len(amounts.lines)
+    on_shipping = [
+        rest for discount in discounts if -tolerance <= (rest := discount - on_goods) <= amounts.shipping + tolerance
+    ]
+    if on_goods < -tolerance or not on_shipping:
+        raise _mismatch("subtotal", amounts.subtotal, goods - discounts[-1], amounts.currency)
+    for rest in on_shipping:
+        yield max(on_goods, 0), max(amounts.shipping - rest, 0) if rest > tolerance else amounts.shipping
+
+
+def _mismatch(name: str, stated: int, computed: int, currency: str) -> TotalMismatch:
+    shown = [format_money(Money(amount=n, currency=currency)) for n in (stated, computed, abs(stated - computed))]
+    return TotalMismatch(
+        f"is {shown[0]}, but the amounts add up to {shown[1]}, a difference of {shown[2]}; "
+        "check for missing or repeated lines, or for an edit in the shop",
+        field=name,
+    )

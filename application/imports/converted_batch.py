@@ -1,0 +1,70 @@
+"""Convert and validate a batch of records, and count the orders that are not submitted."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from orderwright.application.imports.amounts import TotalMismatch
+from orderwright.application.imports.order_file import OrderFile
+from orderwright.application.imports.shop_order import ShopOrder, SkipReason
+from orderwright.application.intake.submit_report import RejectedLine, Tally, Writer
+from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
+from orderwright.application.submission.parse import encode_order
+from orderwright.application.support.json_documents import NumberedLine
+
+_TOO_LARGE = (FieldError(field="order", reason="exceeds the size limit for one order; check the order ID column"),)
+
+
+class ValidOrder(NamedTuple):
+    record: NumberedLine
+    converted: ShopOrder
+    submission: OrderSubmission
+
+
+class ConvertedBatch:
+    """The valid orders, the skipped orders, and the rejections of orders whose amounts do not add up."""
+
+    def __init__(self, file: OrderFile, records: Sequence[NumberedLine], rejects: Writer | None) -> None:
+        self._file, self._rejects = file, rejects
+        self.tally = Tally(read=len(records))
+        self.valid: list[ValidOrder] = []
+        self.skipped: list[tuple[NumberedLine, ShopOrder]] = []
+        self.mismatched: dict[str, str] = {}
+        for record in records:
+            try:
+                self._convert(record)
+            except Refusal as refusal:
+                self.reject(record, refusal.order_id, refusal.errors)
+                if refusal.order_id and isinstance(refusal.__cause__, TotalMismatch):
+                    self.mismatched[refusal.order_id] = refusal.reason
+
+    def reject(
+        self, record: NumberedLine, order_id: str | None, errors: tuple[FieldError, ...], *, is_known: bool = False
+    ) -> None:
+        """Count a rejection and write the record to the rejects file."""
+        rejection = RejectedLine(line=record.number, order_id=order_id, errors=errors)
+        self.tally.reject(rejection, is_known=is_known)
+        self._write(record, rejection)
+
+    def report_remainder(self, record: NumberedLine, order: ShopOrder) -> None:
+        """Warn about a skipped order whose customer may still be waiting for goods, and save it for correction."""
+        if order.skipped in {SkipReason.PARTIALLY_FULFILLED, SkipReason.PARTIALLY_REFUNDED}:
+            reason = f"is {order.skipped.replace('_', ' ')} and was skipped; ship any remaining items separately"
+            self.tally.warn(f"the order {reason}", order.order_id)
+            errors = (FieldError(field="order", reason=reason),)
+            self._write(record, RejectedLine(line=record.number, order_id=order.order_id, errors=errors))
+
+    def _convert(self, record: NumberedLine) -> None:
+        if record.raw is None:
+            raise Refusal(_TOO_LARGE)
+        converted = self._file.convert(record.raw)
+        if converted.order is None:
+            self.tally.skipped[str(converted.skipped)] += 1
+            self.skipped.append((record, converted))
+            return
+        self.valid.append(ValidOrder(record, converted, parse_order(encode_order(converted.order))))
+        for warning in converted.warnings:
+            self.tally.warn(warning, converted.order_id)
+
+    def _write(self, record: NumberedLine, rejection: RejectedLine) -> None:
+        if self._rejects is not None:
+            self._rejects.write(self._file.format_reject(record.raw, rejection))

@@ -1,0 +1,139 @@
+"""The public functions that convert one order, for example in a shop's webhook handler."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import orjson
+
+from orderwright.application.imports.json_file import unwrap_orders
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.mapping import builtin_mapping
+from orderwright.application.imports.shop_order import ExportedOrder, ImportOptions, ShopOrder, convert
+from orderwright.application.imports.shopify import ShopifyOrder
+from orderwright.application.imports.table_order import Layout, TableOrder, unescape
+from orderwright.application.imports.woocommerce import WooCommerceOrder
+from orderwright.application.submission.errors import unreadable
+from orderwright.application.submission.parse import encode_order, parse_order
+from orderwright.application.support.csv_reader import normalize_header
+
+
+def from_shopify(
+    order: Mapping[str, Any] | bytes | str,
+    *,
+    id_prefix: str = "",
+    sku_from_name: bool = False,
+    include_unpaid: bool = False,
+) -> ShopOrder:
+    """Convert an order from Shopify's webhooks or REST API.
+
+    Args:
+        order: The JSON, parsed or not.
+        id_prefix: Text to put before the order ID, to keep shops apart.
+        sku_from_name: Use the product name if a line has no SKU.
+        include_unpaid: Also convert orders whose payment the shop collects later, such as cash on delivery.
+
+    Returns:
+        The order to submit, or the reason to skip it.
+
+    Raises:
+        Refusal: The order is invalid or its amounts do not add up.
+    """
+    options = ImportOptions(id_prefix=id_prefix, sku_from_name=sku_from_name, include_unpaid=include_unpaid)
+    return _validated(ShopifyOrder(_json_order(order)), options)
+
+
+def from_woocommerce(
+    order: Mapping[str, Any] | bytes | str,
+    *,
+    id_prefix: str = "",
+    sku_from_name: bool = False,
+    include_unpaid: bool = False,
+) -> ShopOrder:
+    """Convert an order from WooCommerce's webhooks or REST API.
+
+    Args:
+        order: The JSON, parsed or not.
+        id_prefix: Text to put before the order ID, to keep shops apart.
+        sku_from_name: Use the product name if a line has no SKU.
+        include_unpaid: Also convert orders whose payment the shop collects later, such as cash on delivery.
+
+    Returns:
+        The order to submit, or the reason to skip it.
+
+    Raises:
+        Refusal: The order is invalid or its amounts do not add up.
+    """
+    options = ImportOptions(id_prefix=id_prefix, sku_from_name=sku_from_name, include_unpaid=include_unpaid)
+    return _validated(WooCommerceOrder(_json_order(order)), options)
+
+
+def from_shopify_csv(
+    rows: Iterable[Mapping[str, str]], *, id_prefix: str = "", sku_from_name: bool = False, include_unpaid: bool = False
+) -> ShopOrder:
+    """Convert an order from Shopify's CSV export.
+
+    Args:
+        rows: All rows of one order, as `csv.DictReader` returns them.
+        id_prefix: Text to put before the order ID, to keep shops apart.
+        sku_from_name: Use the product name if a line has no SKU.
+        include_unpaid: Also convert orders whose payment the shop collects later, such as cash on delivery.
+
+    Returns:
+        The order to submit, or the reason to skip it.
+
+    Raises:
+        Refusal: The order is invalid or its amounts do not add up.
+    """
+    options = ImportOptions(id_prefix=id_prefix, sku_from_name=sku_from_name, include_unpaid=include_unpaid)
+    return _validated(_table_order("shopify", list(rows)), options)
+
+
+def from_amazon(
+    rows: Iterable[Mapping[str, str]], *, id_prefix: str = "", sku_from_name: bool = False, include_unpaid: bool = False
+) -> ShopOrder:
+    """Convert an order from Amazon's order report.
+
+    Args:
+        rows: All rows of one order, as `csv.DictReader` returns them.
+        id_prefix: Text to put before the order ID, to keep shops apart.
+        sku_from_name: Use the product name if a line has no SKU.
+        include_unpaid: Also convert orders whose payment the shop collects later, such as cash on delivery.
+
+    Returns:
+        The order to submit, or the reason to skip it.
+
+    Raises:
+        Refusal: The order is invalid or its amounts do not add up.
+    """
+    options = ImportOptions(id_prefix=id_prefix, sku_from_name=sku_from_name, include_unpaid=include_unpaid)
+    return _validated(_table_order("amazon", list(rows)), options)
+
+
+def _validated(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
+    converted = convert(exported, options)
+    if converted.order is not None:
+        parse_order(encode_order(converted.order))
+    return converted
+
+
+def _json_order(document: Mapping[str, Any] | bytes | str) -> JsonObject:
+    try:
+        orders = unwrap_orders(orjson.loads(document) if isinstance(document, bytes | str) else document)
+    except orjson.JSONDecodeError as error:
+        raise unreadable(f"is not valid JSON ({error.msg})") from None
+    if len(orders) != 1 or not isinstance(orders[0], Mapping):
+        raise unreadable("must be one JSON object; convert each order separately")
+    return JsonObject(orders[0])
+
+
+def _table_order(shop: str, rows: list[Mapping[str, str]]) -> TableOrder:
+    mapping = builtin_mapping(shop)
+    if not rows or any(None in (*row, *row.values()) or row.keys() != rows[0].keys() for row in rows):
+        raise unreadable("needs at least one row, and a cell for each column in every row")
+    positions = {normalize_header(name): index for index, name in enumerate(rows[0])}
+    indexes = {c.name: positions[key] for c in mapping.columns() if (key := normalize_header(c.name)) in positions}
+    if missing := [column.name for column in mapping.columns() if column.required and column.name not in indexes]:
+        raise unreadable(f"lacks the columns {', '.join(missing)}")
+    return TableOrder(
+        Layout(mapping, indexes), [[unescape(str(row[name]).strip()) for name in rows[0]] for row in rows]
+    )

@@ -1,0 +1,35 @@
+"""Recognize the format of an order file from its first bytes."""
+
+import re
+from pathlib import Path
+
+from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.application.support.xlsx_reader import SIGNATURES
+
+_JSON = re.compile(rb'\A\s*[\[{]\s*(?:["{\[\]]|\Z)|[{,]\s*"(?:order_id|line_items)"\s*:')
+_LINE_ITEMS = re.compile(rb'"line_items"\s*:\s*[\[{]')
+_EMPTY_RESPONSE = re.compile(rb'\s*\{\s*"orders"\s*:\s*\[\s*\]\s*\}\s*')
+_JSON_KEYS = {"woocommerce": (b'"order_key"', b'"shipping_total"'), "shopify": (b'"financial_status"',)}
+
+
+def detect_format(path: Path, encoding: str | None) -> str:
+    """Return `table`, or the JSON format: `shopify`, `woocommerce` or, for anything else, `orderwright`."""
+    start = read_start(path)
+    if start.startswith(SIGNATURES):
+        return "table"
+    try:
+        start = b"".join(as_utf8([start], encoding))
+    except UnreadableTextError:
+        return "orderwright"
+    if not _JSON.search(start):
+        is_table = b"\0" not in start and any(start.count(delimiter) > 1 for delimiter in b",;\t|")
+        return "table" if is_table else "orderwright"
+    for shop, keys in _JSON_KEYS.items() if _LINE_ITEMS.search(start) else ():
+        if any(key in start for key in keys):
+            return shop
+    return "shopify" if _EMPTY_RESPONSE.fullmatch(start) else "orderwright"
+
+
+def read_start(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return file.read(CHUNK)

@@ -1,0 +1,120 @@
+"""Submit a shop's export, and flag the orders that changed in the shop since an earlier import."""
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.shop_changes import FlagShopChange
+from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
+from orderwright.application.imports.order_file import OrderFile
+from orderwright.application.imports.shop_order import ShopOrder
+from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.intake.submit import Acceptor, Stop, SubmitSettings, store_with_retries
+from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
+from orderwright.application.ports.store import NO_STREAM
+from orderwright.application.submission import FieldError, content_hash
+from orderwright.application.support.json_documents import NumberedLine
+from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.order import OrderClosed, OrderPlaced
+from orderwright.domain.process import order_stream
+from orderwright.domain.process.events import ShopChange
+
+_OTHER_SHOP = FieldError(field="order_id", reason="belongs to another shop's order; give each shop its own --id-prefix")
+_OTHER_TOTAL = FieldError(field="total", reason="differs from the total of the order that was imported earlier")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Importer:
+    """Submits the batches of one file. Every step is idempotent, so an interrupted import can be repeated."""
+
+    file: OrderFile
+    intake: Acceptor
+    handler: CommandHandler
+    settings: SubmitSettings
+
+    def submit_all(
+        self, *, rejects: Writer | None, on_progress: Callable[[SubmitReport], None], stop: Stop
+    ) -> SubmitReport:
+        """Submit the file in this process, within the rate limit."""
+        tally, rate, next_at = Tally(), self.settings.rate, 0.0
+        for records in self.file.batches(min(self.settings.batch, max(1, int(rate or self.settings.batch)))):
+            if tally.stopped or stop.wait(max(0.0, next_at - time.monotonic())):
+                break
+            started_at = time.monotonic()
+            tally.add(report := self.submit_batch(records, rejects=rejects, stop=stop))
+            next_at = started_at + (report.accepted / rate if rate else 0)
+            on_progress(tally.report())
+        tally.interrupted = stop.is_set()
+        return tally.report()
+
+    def submit_batch(self, lines: Sequence[NumberedLine], *, rejects: Writer | None, stop: Stop) -> SubmitReport:
+        """Convert, store and count one batch."""
+        batch = ConvertedBatch(self.file, lines, rejects)
+        tally = batch.tally
+        outcomes = store_with_retries(lambda: self._store(batch), len(batch.valid), self.settings, tally, stop)
+        for order, outcome in zip(batch.valid, outcomes, strict=False):
+            if isinstance(outcome, Refused):
+                batch.reject(order.record, outcome.order_id, outcome.errors, is_known=outcome.is_known)
+            tally.accepted += isinstance(outcome, Accepted)
+            tally.already_known += isinstance(outcome, AlreadyKnown)
+        return tally.report()
+
+    def _store(self, batch: ConvertedBatch) -> list[Outcome]:
+        unknown = self._flag_unsubmitted(batch)  # first, so that cancellations are flagged even if intake is closed
+        outcomes = list(self.intake.accept([order.submission for order in batch.valid])) if batch.valid else []
+        imported, _ = self._load(o.order_id for o in outcomes if o.order_id and not isinstance(o, Accepted))
+        for index, order in enumerate(batch.valid):
+            if placed := imported.get(order.converted.order_id):
+                outcomes[index] = self._compare(order, placed, outcomes[index], batch.tally)
+        for record, skipped in unknown:
+            batch.report_remainder(record, skipped)
+        return outcomes
+
+    def _flag_unsubmitted(self, batch: ConvertedBatch) -> list[tuple[NumberedLine, ShopOrder]]:
+        """Flag imported orders that are now skipped or do not add up. Return the other skipped orders."""
+        imported, closed = self._load([*(order.order_id for _, order in batch.skipped), *batch.mismatched])
+        unknown = []
+        for record, order in batch.skipped:
+            placed = imported.get(order.order_id)
+            if placed is None or _is_from_other_shop(order, placed):
+                unknown.append((record, order))
+            elif order.change and (order.order_id not in closed or order.change is ShopChange.CANCELLED):
+                self._flag(FlagShopChange(order.order_id, change=order.change), batch.tally)
+        for order_id, reason in batch.mismatched.items():
+            if order_id in imported:
+                self._flag(FlagShopChange(order_id, change=ShopChange.EDITED, revision=reason), batch.tally)
+        return unknown
+
+    def _compare(self, order: ValidOrder, placed: OrderPlaced, outcome: Outcome, tally: Tally) -> Outcome:
+        submission, order_id = order.submission, order.converted.order_id
+        if _is_from_other_shop(order.converted, placed):
+            return Refused(order_id=order_id, errors=(_OTHER_SHOP,))
+        if submission.currency == placed.total.currency and submission.total != placed.total.amount:
+            outcome = Refused(order_id=order_id, errors=(_OTHER_TOTAL,), is_known=True)
+        if isinstance(outcome, Refused) and outcome.is_known:
+            self._flag(FlagShopChange(order_id, change=ShopChange.EDITED, revision=content_hash(submission)), tally)
+        return outcome
+
+    def _flag(self, command: FlagShopChange, tally: Tally) -> None:
+        if self.handler.execute(command, actor="import").applied:
+            tally.flagged += 1
+            advice = "see `orderwright attention list --kind shop_change`"
+            tally.warn(f"the order was {command.change.label} in the shop after its import; {advice}", command.order_id)
+
+    def _load(self, order_ids: Iterable[str]) -> tuple[Mapping[str, OrderPlaced], set[str]]:
+        """Return those of the orders that were imported earlier, and the IDs of the closed ones."""
+        streams = {order_stream(encode_id(order_id)): NO_STREAM for order_id in order_ids}
+        imported, closed = {}, set()
+        for recorded in self.handler.store.read(streams) if streams else ():
+            if isinstance(recorded.event, OrderPlaced) and recorded.event.shop_order_id:
+                imported[decode_id(recorded.event.order_id)] = recorded.event
+            elif isinstance(recorded.event, OrderClosed):
+                closed.add(decode_id(recorded.stream.removeprefix("order-")))
+        return imported, closed
+
+
+def _is_from_other_shop(order: ShopOrder, placed: OrderPlaced) -> bool:
+    """Return whether both orders have an internal ID besides their number, and these IDs differ."""
+    ids = (order.shop_order_id, placed.shop_order_id)
+    return ids[0] != ids[1] and not order.order_id.endswith(ids)

@@ -1,0 +1,97 @@
+"""Read a file of Shopify or WooCommerce orders: single objects, arrays, JSON Lines or API responses."""
+
+from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import orjson
+
+from orderwright.application.imports.grouping import MAX_ORDER_BYTES, RecordGroups
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.order_file import OrderFile
+from orderwright.application.imports.shop_order import ExportedOrder, ImportOptions, ShopOrder, convert
+from orderwright.application.imports.shopify import ShopifyOrder
+from orderwright.application.imports.values import parse_date
+from orderwright.application.imports.woocommerce import WooCommerceOrder
+from orderwright.application.intake.submit_report import RejectedLine
+from orderwright.application.support.json_documents import NumberedLine, read_documents
+from orderwright.application.support.text_files import CHUNK, as_utf8
+from orderwright.domain.errors import CommandRefused
+
+READERS: Mapping[str, tuple[str, Callable[[JsonObject], ExportedOrder]]] = {
+    "shopify": ("Shopify", ShopifyOrder),
+    "woocommerce": ("WooCommerce", WooCommerceOrder),
+}
+
+
+class JsonFile(OrderFile):
+    """If an order occurs several times, as in a log of webhooks, its latest version counts.
+
+    The constructor raises `CommandRefused` for invalid JSON, because the unreadable part could be a cancellation.
+    """
+
+    def __init__(
+        self, path: Path, shop: str, encoding: str | None, options: ImportOptions, groups: RecordGroups
+    ) -> None:
+        name, self._reader = READERS[shop]
+        self.description = f"{name} orders (JSON)"
+        self._options, self._groups = options, groups
+        with path.open("rb") as file:
+            chunks = as_utf8(iter(lambda: file.read(CHUNK), b""), encoding)
+            batches = read_documents(chunks, limit=MAX_ORDER_BYTES, key=b"\0")  # no key marks only top-level objects
+            groups.load(record for batch in batches for document in batch for record in _keyed(document))
+
+    def records(self) -> Iterator[NumberedLine]:
+        return iter(self._groups)
+
+    def convert(self, record: bytes) -> ShopOrder:
+        return convert(self._reader(JsonObject(_latest(record))), self._options)
+
+    def format_reject(self, record: bytes | None, rejection: RejectedLine) -> bytes:
+        if record is None:
+            return rejection.to_json()
+        return orjson.dumps(_latest(record) | {"rejection_reason": rejection.reason}, option=orjson.OPT_APPEND_NEWLINE)
+
+
+def unwrap_orders(document: object) -> list[object]:
+    """Return the orders in a document, which may be an API response such as `{"orders": [...]}`."""
+    if isinstance(document, Mapping) and "line_items" not in document:
+        document = next((document[key] for key in ("orders", "order", "data") if key in document), document)
+    return document if isinstance(document, list) else [document]
+
+
+def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
+    location = f"line {document.number}"
+    if document.raw is None:
+        raise CommandRefused(
+            f"is not a JSON object of at most {MAX_ORDER_BYTES} bytes; use an array or JSON Lines", field=location
+        )
+    try:
+        for index, order in enumerate(unwrap_orders(orjson.loads(document.raw.decode()))):
+            if not isinstance(order, dict):
+                raise CommandRefused("each order must be a JSON object", field=location)
+            content = orjson.dumps(order)
+            yield (
+                repr((order.get("id") or (location, index), order.get("name"), order.get("order_key"))),
+                document.number,
+                content,
+            )
+    except UnicodeDecodeError:
+        raise CommandRefused("is not UTF-8; pass its encoding, such as --encoding cp1252", field=location) from None
+    except orjson.JSONDecodeError as error:
+        location = f"line {document.number + error.lineno - 1}"
+        raise CommandRefused(
+            f"is not valid JSON ({error.msg}); the file may be cut off or edited", field=location
+        ) from None
+    except orjson.JSONEncodeError:
+        raise CommandRefused("is nested too deeply to be an order", field=location) from None
+
+
+def _latest(record: bytes) -> dict[str, Any]:
+    def updated_at(order: dict[str, Any]) -> float:
+        timestamp = parse_date(str(order.get("updated_at") or order.get("date_modified_gmt")), UTC)
+        return datetime.fromisoformat(timestamp).timestamp() if timestamp else 0
+
+    versions: list[dict[str, Any]] = orjson.loads(record)
+    return max(reversed(versions), key=updated_at)

@@ -1,0 +1,68 @@
+"""Open an order file with the reader for its format."""
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+from orderwright.application.imports.detection import detect_format, read_start
+from orderwright.application.imports.draft_mapping import draft_mapping
+from orderwright.application.imports.grouping import RecordGroups
+from orderwright.application.imports.json_file import READERS, JsonFile
+from orderwright.application.imports.mapping import TableMapping, builtin_mapping
+from orderwright.application.imports.order_file import NativeFile, OrderFile
+from orderwright.application.imports.shop_order import ImportOptions
+from orderwright.application.imports.table_file import TableFile
+from orderwright.application.support.csv_reader import header_candidates, normalize_header
+from orderwright.application.support.json_documents import EndlessLineError
+from orderwright.application.support.text_files import TextLines, UnreadableTextError
+from orderwright.application.support.xlsx_reader import SIGNATURES, XlsxLines
+from orderwright.domain.errors import CommandRefused
+
+_HEADERS = {"shopify": {"name", "financialstatus", "lineitemquantity"}, "amazon": {"orderitemid", "quantitypurchased"}}
+
+
+class UnknownTableError(CommandRefused):
+    """The table needs a mapping. `draft` is a guess at one."""
+
+    def __init__(self, draft: str) -> None:
+        self.draft = draft
+        super().__init__(
+            "this table is not a Shopify or Amazon export; save the draft mapping, check it and pass it with --mapping"
+        )
+
+
+@contextmanager
+def open_order_file(
+    path: Path,
+    options: ImportOptions,
+    *,
+    shop: str | None = None,
+    mapping: TableMapping | None = None,
+    encoding: str | None = None,
+) -> Iterator[OrderFile]:
+    """Open a regular file. `shop` or `mapping` overrides the detection. Raises `CommandRefused` or `OSError`."""
+    with closing(RecordGroups()) as groups:
+        try:
+            detected = detect_format(path, encoding)
+            if mapping or shop == "amazon" or (detected == "table" and shop != "orderwright"):
+                is_xlsx = read_start(path).startswith(SIGNATURES)
+                text = XlsxLines(path, mapping.sheet if mapping else "") if is_xlsx else TextLines(path, encoding)
+                yield TableFile(text, mapping or _detect_mapping(text, shop), options, groups)
+            elif (shop or detected) in READERS:
+                yield JsonFile(path, shop or detected, encoding, options, groups)
+            else:
+                yield NativeFile(path, encoding)
+        except (UnreadableTextError, EndlessLineError, UnicodeError) as error:
+            raise CommandRefused(str(error), field=str(path)) from None
+
+
+def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
+    if shop in _HEADERS:
+        return builtin_mapping(shop)
+    rows = header_candidates(text)
+    for name, headers in _HEADERS.items():
+        if any(headers <= set(map(normalize_header, row)) for row in rows):
+            return builtin_mapping(name)
+    # The header is the first row with the most cells that contain letters.
+    header = max(rows, key=lambda row: sum(any(map(str.isalpha, cell)) for cell in row), default=[])
+    raise UnknownTableError(draft_mapping(header[:1000]))

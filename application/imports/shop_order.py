@@ -1,0 +1,205 @@
+"""The result of converting an exported order, and the conversion rules that all formats share."""
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, tzinfo
+from enum import StrEnum
+from hashlib import sha256
+from typing import Any
+from unicodedata import normalize
+
+from orderwright.application.imports.addresses import billing_address, shipping_address
+from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine, submission_amounts
+from orderwright.application.imports.values import SCIENTIFIC_NOTATION, parse_date
+from orderwright.application.submission import FieldError, Refusal
+from orderwright.application.submission.schema import EMAIL_PATTERN, MAX_PARTS
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import MAX_ID_LENGTH, validate_id
+from orderwright.domain.process.events import ShopChange
+from orderwright.domain.process.shop_changes import UNPAID_SUFFIX
+
+_EMAIL = re.compile(EMAIL_PATTERN)
+_PICKUP = re.compile(r"(local|store|curbside)[ _-]pick[ -]?up|pick[ -]?up in[ -]store|^pick[ -]?up$|^(selbst)?abholung")
+_EXPRESS = re.compile(r"\bexpress|expedited|overnight|(next|same|second|2nd)[ -]?day")
+_TIP_NAMES = frozenset({"tip", "trinkgeld", "pourboire", "propina", "mancia", "fooi", "gorjeta"})
+
+
+class SkipReason(StrEnum):
+    """Why an exported order must not be shipped. If several reasons apply, the first is reported."""
+
+    TEST = "test"
+    CANCELLED = "cancelled"
+    REFUNDED = "refunded"
+    FULFILLED = "fulfilled"
+    PARTIALLY_REFUNDED = "partially_refunded"
+    PARTIALLY_FULFILLED = "partially_fulfilled"
+    UNPAID = "unpaid"
+    OTHER_STATUS = "other_status"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShopOrder:
+    """A converted order.
+
+    Attributes:
+        order_id: The order's ID in Orderwright, including any prefix.
+        shop_order_id: The shop's internal ID, or the order number if the export has no other ID.
+        order: The document to submit, or None if the order is skipped.
+        skipped: Why the order must not be shipped, or None.
+        warnings: The optional values that were omitted or shortened.
+    """
+
+    order_id: str
+    shop_order_id: str = ""
+    order: dict[str, Any] | None = field(default=None, repr=False)
+    skipped: SkipReason | None = None
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def change(self) -> ShopChange | None:
+        """The change to report with `FlagShopChange` if this skipped order was submitted earlier."""
+        return ShopChange.__members__.get(self.skipped.name) if self.skipped else None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ImportOptions:
+    """The user's choices for a conversion. `zone` applies to times without a UTC offset."""
+
+    id_prefix: str = ""
+    sku_from_name: bool = False
+    include_unpaid: bool = False
+    zone: tzinfo = UTC
+
+
+@dataclass(slots=True, kw_only=True)
+class Details:
+    """Everything about an exported order except its IDs, status and amounts."""
+
+    shop: str
+    ship_to: Mapping[str, str]
+    bill_to: Mapping[str, str]
+    shipping_method: str
+    pickup: bool
+    email: str
+    phone: str
+    note: str
+    ordered_at: str
+    date_format: str = ""
+    gift_message: str = ""
+    channel: str = ""
+    language: str = ""
+    tags: str = ""
+
+
+class ExportedOrder(ABC):
+    """One order in a shop's format. Each method may raise `CommandRefused`."""
+
+    @abstractmethod
+    def number(self) -> str:
+        """Return the order ID without a prefix."""
+
+    def internal_id(self) -> str:
+        """Return the ID in the shop's API, if it is known and is not the number."""
+        return ""
+
+    @abstractmethod
+    def skip_reasons(self) -> set[SkipReason]: ...
+
+    @abstractmethod
+    def amounts(self) -> ExportedAmounts: ...
+
+    @abstractmethod
+    def details(self) -> Details: ...
+
+
+def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
+    """Convert an order. The caller validates the result against the order schema. Raises `Refusal`."""
+    order_id = None
+    try:
+        if not (number := exported.number()):
+            raise CommandRefused("is missing", field="order_id")  # noqa: TRY301 - converted like the other errors
+        order_id = validate_id(options.id_prefix + number, "order_id")
+        shop_id, reasons = exported.internal_id() or number, exported.skip_reasons()
+        if blocking := reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons:
+            return ShopOrder(
+                order_id=order_id, shop_order_id=shop_id, skipped=min(blocking, key=list(SkipReason).index)
+            )
+        details, warnings = exported.details(), list[str]()
+        order = {
+            "order_id": order_id,
+            "shop_order_id": shop_id,
+            **_lines_and_amounts(exported.amounts(), details.shop + (UNPAID_SUFFIX if reasons else ""), options),
+            **_optional_fields(details, options, warnings),
+        }
+    except CommandRefused as error:
+        raise Refusal([FieldError(field=error.field or "order", reason=error.reason)], order_id=order_id) from error
+    return ShopOrder(order_id=order_id, shop_order_id=shop_id, order=order, warnings=tuple(warnings))
+
+
+def is_tip(line: ExportedLine) -> bool:
+    """Return whether the line is a tip, which Shopify lists among the products."""
+    return line.digital and not line.sku and line.name.lower() in _TIP_NAMES
+
+
+def _lines_and_amounts(amounts: ExportedAmounts, payer: str, options: ImportOptions) -> dict[str, Any]:
+    amounts.fees += [("Tip", line.amount) for line in amounts.lines if is_tip(line)]
+    amounts.lines = [line for line in amounts.lines if (line.quantity or line.amount) and not is_tip(line)]
+    order = submission_amounts(amounts)
+    order["currency"] = amounts.currency
+    order["lines"] = [_line(line, index, options) for index, line in enumerate(amounts.lines)]
+    if order["total"]:
+        order["settled"] = [{"by": payer, "amount": order["total"]}]
+    return {name: value for name, value in order.items() if value or name in {"lines", "shipping", "total"}}
+
+
+def _line(line: ExportedLine, index: int, options: ImportOptions) -> dict[str, Any]:
+    if not line.sku and not (line.name and (options.sku_from_name or line.digital)):
+        advice = "add SKUs in the shop, or pass --sku-from-name to use product names as SKUs"
+        raise CommandRefused(f"is missing; {advice}" if line.name else "is missing", field=f"lines[{index}].sku")
+    result = {"sku": line.sku or _sku_from_name(line.name), "quantity": line.quantity, "amount": line.amount}
+    line.name = line.name[:200]
+    for name in ("name", "tax", "discount", "digital", "line_id", "text", "weight_g"):
+        if value := getattr(line, name):
+            result[name] = value
+    return result
+
+
+def _sku_from_name(name: str) -> str:
+    """Shorten a long name with a hash, because variants differ only at the end. Stock depends on this format."""
+    sku = normalize("NFC", " ".join(name[:1000].split()))
+    return sku if len(sku) <= MAX_ID_LENGTH else f"{sku[: MAX_ID_LENGTH - 9]}~{sha256(sku.encode()).hexdigest()[:8]}"
+
+
+def _optional_fields(details: Details, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:
+    method = details.shipping_method.lower()
+    pickup = details.pickup or _PICKUP.search(method)
+    fields = {
+        "ship_to": billing_address(details.ship_to) if pickup else shipping_address(details.ship_to),
+        "bill_to": details.bill_to != details.ship_to and billing_address(details.bill_to),
+        "service": "pick-up" if pickup else _EXPRESS.search(method) and "express",
+        "email": _EMAIL.match(details.email) and details.email,
+        "phone": not SCIENTIFIC_NOTATION.fullmatch(details.phone) and details.phone,
+        "ordered_at": details.ordered_at and parse_date(details.ordered_at, options.zone, details.date_format),
+        "note": details.note[:1000],
+        "gift_message": details.gift_message,
+        "language": details.language,
+        "channel": as_label(details.channel) or details.shop,
+        "tags": details.tags and [label for tag in details.tags.split(",") if (label := as_label(tag))][:MAX_PARTS],
+    }
+    for name, warning in (
+        ("email", "the email address is invalid and was omitted"),
+        ("phone", "the phone number was rounded by a spreadsheet and was omitted"),
+        ("ordered_at", "the order date is ambiguous or unreadable and was omitted; use ISO dates or set date_format"),
+    ):
+        if not fields[name] and getattr(details, name):
+            warnings.append(warning)
+    if len(details.note) > 1000:
+        warnings.append("the note was shortened to 1,000 characters")
+    return {name: value for name, value in fields.items() if value}
+
+
+def as_label(text: str) -> str:
+    """Return text for a field that is stored unencrypted, or an empty string if it may be an email address."""
+    return "" if "@" in text else text.strip()[:100]

@@ -1,0 +1,170 @@
+"""Read an order from Shopify's REST API or webhooks. `mappings/shopify.toml` describes the CSV export."""
+
+from functools import cached_property
+
+from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.shop_order import Details, ExportedOrder, SkipReason, is_tip
+from orderwright.application.imports.values import parse_currency
+from orderwright.domain.errors import CommandRefused
+
+_FINANCIAL_STATUSES = {
+    "paid": None,
+    "authorized": None,  # Shopify captures the payment, often only on fulfillment
+    "pending": SkipReason.UNPAID,
+    "partially_paid": SkipReason.UNPAID,
+    "expired": SkipReason.UNPAID,
+    "voided": SkipReason.CANCELLED,
+    "refunded": SkipReason.REFUNDED,
+    "partially_refunded": SkipReason.PARTIALLY_REFUNDED,
+}
+_FULFILLMENT_STATUSES = {
+    "": None,
+    "unfulfilled": None,
+    "partial": SkipReason.PARTIALLY_FULFILLED,
+    "fulfilled": SkipReason.FULFILLED,
+    "restocked": SkipReason.CANCELLED,
+}
+
+
+class ShopifyOrder(ExportedOrder):
+    """Amounts are in the currency that the customer paid, and reflect edits to the order."""
+
+    def __init__(self, order: JsonObject) -> None:
+        self._order = order
+
+    def number(self) -> str:
+        self._order.require("name")
+        return self._order.text("name")
+
+    def internal_id(self) -> str:
+        return self._order.text("id")
+
+    def skip_reasons(self) -> set[SkipReason]:
+        order = self._order
+        order.require("financial_status")
+        reasons = {
+            _FINANCIAL_STATUSES.get(order.text("financial_status").lower(), SkipReason.OTHER_STATUS),
+            _FULFILLMENT_STATUSES.get(order.text("fulfillment_status").lower(), SkipReason.OTHER_STATUS),
+            SkipReason.TEST if order.flag("test") else None,
+            SkipReason.CANCELLED if order.text("cancelled_at") else None,
+            SkipReason.OTHER_STATUS if order.text("closed_at") else None,
+        }
+        done = [
+            item for item in order.children("line_items") if item.text("fulfillment_status") in {"fulfilled", "partial"}
+        ]
+        if any(item.flag("requires_shipping", default=True) for item in done):
+            reasons.add(SkipReason.PARTIALLY_FULFILLED)
+        elif done:  # Shopify fulfills gift cards at once
+            reasons.discard(SkipReason.PARTIALLY_FULFILLED)
+        return {reason for reason in reasons if reason}
+
+    def amounts(self) -> ExportedAmounts:
+        order, items = self._order, self._order.children("line_items")
+        order.require("total_price", "line_items")
+        lines = [self._line(item) for item in items]
+        shipping = [line for line in order.children("shipping_lines") if not line.flag("is_removed")]
+        current = "current_" if order.has("current_total_price") else ""
+        allocated = any(part.array("discount_allocations") for part in items + order.children("shipping_lines"))
+        return ExportedAmounts(
+            currency=self._currency,
+            lines=lines,
+            fees=[
+                ("Tip", 0 if any(map(is_tip, lines)) else self._money(order, "total_tip_received")),
+                ("Duties", 0 if order.flag("duties_included") else self._money(order, "current_total_duties")),
+                ("Additional fees", self._money(order, "current_total_additional_fees")),
+            ],
+            shipping=sum(self._money(line, "price") - self._discount(line) for line in shipping),
+            shipping_tax=sum(map(self._tax, shipping)),
+            tax=self._money(order, f"{current}total_tax"),
+            tax_included=order.flag("taxes_included") if order.has("taxes_included") else None,
+            discount=0 if allocated else self._money(order, f"{current}total_discounts"),
+            total=self._money(order, f"{current}total_price"),
+        )
+
+    def details(self) -> Details:
+        order, ship_to = self._order, self._order.child("shipping_address")
+        methods = [line for line in order.children("shipping_lines") if not line.flag("is_removed")]
+        return Details(
+            shop="Shopify",
+            ship_to=_address(ship_to),
+            bill_to=_address(order.child("billing_address")),
+            shipping_method=methods[0].text("title") if methods else "",
+            # Local pickup is a free shipping line named after the store, without a shipping address.
+            pickup=bool(methods) and not ship_to.values and not self._money(methods[0], "price"),
+            email=order.text("email", "contact_email"),
+            phone=ship_to.text("phone") or order.text("phone"),
+            note=order.text("note"),
+            ordered_at=order.text("created_at"),
+            language=order.text("customer_locale"),
+            tags=order.text("tags"),
+        )
+
+    @cached_property
+    def _currency(self) -> str:
+        paid = self._order.child("total_price_set").child("presentment_money")
+        return parse_currency(paid.text("currency_code") or self._order.text("currency"))
+
+    def _line(self, item: JsonObject) -> ExportedLine:
+        item.require("price")
+        ordered = item.quantity("quantity")
+        quantity = (
+            item.quantity("current_quantity")
+            if item.has("current_quantity")
+            else ordered - self._removed.get(item.text("id"), 0)
+        )
+        # Discounts and taxes still cover the units that an edit removed.
+        discount, tax = (amount * quantity // max(ordered, 1) for amount in (self._discount(item), self._tax(item)))
+        properties = [entry for entry in item.children("properties") if not entry.text("name").startswith("_")]
+        return ExportedLine(
+            sku=item.text("sku"),
+            name=item.text("name", "title"),
+            quantity=quantity,
+            amount=self._money(item, "price") * quantity - discount,
+            discount=discount,
+            tax=tax,
+            digital=not item.flag("requires_shipping", default=True),
+            line_id=item.text("id"),
+            text="; ".join(
+                f"{entry.text('name')}: {entry.text('value')}" for entry in properties if entry.text("value")
+            ),
+            weight_g=item.quantity("grams") * quantity if item.has("grams") else 0,
+        )
+
+    @cached_property
+    def _removed(self) -> dict[str, int]:
+        """The removed units by line ID, for API versions without `current_quantity`."""
+        removed: dict[str, int] = {}
+        for refund in self._order.children("refunds"):
+            for item in refund.children("refund_line_items"):
+                line_id = item.text("line_item_id")
+                removed[line_id] = removed.get(line_id, 0) + item.quantity("quantity")
+        return removed
+
+    def _discount(self, line: JsonObject) -> int:
+        return sum(self._money(allocation, "amount") for allocation in line.children("discount_allocations"))
+
+    def _tax(self, line: JsonObject) -> int:
+        return sum(self._money(tax, "price") for tax in line.children("tax_lines"))
+
+    def _money(self, part: JsonObject, key: str) -> int:
+        paid = part.child(f"{key}_set").child("presentment_money")
+        if paid.text("currency_code") == self._currency:
+            return paid.amount("amount", self._currency)
+        amount = part.amount(key, self._currency)
+        if amount and self._currency != self._order.text("currency").upper():
+            raise CommandRefused(f"is not given in {self._currency}, the currency that the customer paid", field=key)
+        return amount
+
+
+def _address(address: JsonObject) -> dict[str, str]:
+    return {
+        "name": address.text("name") or f"{address.text('first_name')} {address.text('last_name')}".strip(),
+        "company": address.text("company"),
+        "street": address.text("address1"),
+        "street2": address.text("address2"),
+        "city": address.text("city"),
+        "region": address.text("province_code", "province"),
+        "postal_code": address.text("zip"),
+        "country": address.text("country_code", "country"),
+    }

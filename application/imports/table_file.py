@@ -1,0 +1,88 @@
+"""Read a CSV or XLSX file of orders, and write its rejected rows."""
+
+import csv
+import re
+from collections.abc import Iterator
+from io import StringIO
+
+import orjson
+
+from orderwright.application.imports.grouping import RecordGroups
+from orderwright.application.imports.mapping import TableMapping
+from orderwright.application.imports.order_file import OrderFile
+from orderwright.application.imports.shop_order import ImportOptions, ShopOrder, convert
+from orderwright.application.imports.table_order import Layout, TableOrder, unescape
+from orderwright.application.intake.submit_report import RejectedLine
+from orderwright.application.support.csv_export import escape_formula
+from orderwright.application.support.csv_reader import Table
+from orderwright.application.support.json_documents import NumberedLine
+from orderwright.application.support.text_files import TextLines
+from orderwright.application.support.xlsx_reader import XlsxLines
+
+REASON_COLUMN = "Rejection reason"
+
+_TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?|", re.IGNORECASE)
+_NUMBER = re.compile(r"[-+][0-9.,]+")
+_ESCAPE_MARKERS = (b"'", b"=", b"N/A", b"NULL", b"NaN", b"\\")
+
+
+class TableFile(OrderFile):
+    """The constructor reads the whole table, so a malformed file raises `CommandRefused` before any order is stored."""
+
+    def __init__(self, text: TextLines, mapping: TableMapping, options: ImportOptions, groups: RecordGroups) -> None:
+        if isinstance(text, XlsxLines) and mapping.decimal == ",":  # numeric cells are read with a decimal point
+            mapping = mapping.model_copy(update={"decimal": ""})
+        self.description = f"{mapping.shop} orders ({'XLSX' if isinstance(text, XlsxLines) else 'CSV'})"
+        self._text, self._options, self._groups = text, options, groups
+        table = Table(text.path, mapping.columns())
+        with table.open(text, literal_quotes=mapping.literal_quotes, check_end=True) as (self._header, rows):
+            self._layout = Layout(mapping, self._header.indexes)
+            groups.load(self._keyed(rows, table))
+        self.warnings = tuple(table.warnings)
+        if not mapping.require and "fulfilled" not in mapping.skip:
+            self.warnings += ("no column says which orders have shipped; the file must not list any shipped elsewhere",)
+
+    def records(self) -> Iterator[NumberedLine]:
+        return iter(self._groups)
+
+    def convert(self, record: bytes) -> ShopOrder:
+        rows = orjson.loads(record)
+        if any(map(record.__contains__, _ESCAPE_MARKERS)):
+            rows = [[unescape(cell) if cell and cell[0] in "'=#N\\" else cell for cell in row] for row in rows]
+        return convert(TableOrder(self._layout, rows, encoding_guessed=self._text.was_guessed), self._options)
+
+    def rejects_header(self) -> bytes:
+        bom = "\ufeff".encode() if self._text.code_page is None else b""  # Excel needs it to recognize UTF-8
+        return bom + self._csv([self._header.names], REASON_COLUMN)
+
+    def format_reject(self, record: bytes | None, rejection: RejectedLine) -> bytes:
+        if record is None:
+            return self._csv([[""] * len(self._header.names)], f"line {rejection.line}: {rejection.reason}")
+        return self._csv(orjson.loads(record), rejection.reason)
+
+    def _keyed(self, rows: Iterator[tuple[int, list[str]]], table: Table) -> Iterator[tuple[str, int, bytes]]:
+        """Give each row its order ID. A row without one continues the order above it."""
+        key, id_column, products = "", self._layout.id_column, self._layout.product_columns
+        for line, cells in rows:
+            order_id = cells[id_column]
+            if (_TOTAL.fullmatch(order_id) or " " in order_id) and _is_summary(cells, order_id, products):
+                table.warn(f"line {line} has no product and was skipped as a total or footnote")
+                continue
+            key = unescape(order_id) or key
+            yield key, line, orjson.dumps(cells)
+
+    def _csv(self, rows: list[list[str]], last_cell: str) -> bytes:
+        kept = [index for index, name in enumerate(self._header.names) if name != REASON_COLUMN]
+        buffer = StringIO()
+        writer = csv.writer(buffer, delimiter=self._header.delimiter)
+        for row in rows:
+            cells = [*(row[index] for index in kept), last_cell]
+            writer.writerow([cell if _NUMBER.fullmatch(cell) else escape_formula(cell) for cell in cells])
+        return buffer.getvalue().encode(self._text.code_page or "utf-8", errors="replace")
+
+
+def _is_summary(cells: list[str], order_id: str, products: list[int]) -> bool:
+    """Return whether the row is a totals row or a footnote."""
+    if _TOTAL.fullmatch(order_id):
+        return not any(cells[index] for index in products) or order_id != ""
+    return sum(map(bool, cells)) == 1

@@ -1,0 +1,255 @@
+"""Read an order from its rows in a table, as a mapping describes them."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from orderwright.application.imports.addresses import billing_address
+from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine, TotalMismatch
+from orderwright.application.imports.mapping import TableMapping
+from orderwright.application.imports.shop_order import Details, ExportedOrder, SkipReason
+from orderwright.application.imports.values import check_id, parse_amount, parse_boolean, parse_currency, parse_quantity
+from orderwright.domain.errors import CommandRefused
+
+Cells = Sequence[str]
+
+_ESCAPED = re.compile(r"""'([-+=@0-9].*)|="(.*)"|#?N/A|NULL|NaN|\\N""", re.DOTALL)
+_INTACT_ID = re.compile(r"[\w/:-]{1,64}(?<!00000)")  # a spreadsheet keeps six digits of a long number
+_MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags"})
+_WINDOWS_1252_COUNTRIES = re.compile(
+    "A[DRTU]|B[EOR]|C[AHLOR]|D[EKO]|E[CS]|F[IOR]|G[BT]|I[EST]|L[IU]|M[CX]|N[LOZ]|P[AERTY]|SE|U[SY]|ZA"
+)
+
+
+def unescape(cell: str) -> str:
+    """Remove the markers that keep `'007` or `="007"` as text in a spreadsheet, and placeholders such as `NULL`."""
+    match = _ESCAPED.fullmatch(cell)
+    return (match[1] or match[2] or "") if match else cell
+
+
+class Layout:
+    """A mapping resolved to the column positions of one table."""
+
+    def __init__(self, mapping: TableMapping, indexes: Mapping[str, int]) -> None:
+        def positions(section: Mapping[Any, list[str]]) -> dict[str, list[int]]:
+            found = {field: [indexes[name] for name in names if name in indexes] for field, names in section.items()}
+            return {field: columns for field, columns in found.items() if columns}
+
+        self.mapping = mapping
+        self.names = {index: name for name, index in indexes.items()}
+        self.order, self.line, self.fees = positions(mapping.order), positions(mapping.line), positions(mapping.fees)
+        self.ship_to, self.bill_to = positions(mapping.ship_to), positions(mapping.bill_to)
+        self.id_column = self.order["order_id"][0]
+        self.product_columns = [*self.line.get("sku", ()), *self.line.get("name", ())]
+        self.has_row_charges = any(field.startswith(("shipping", "fee")) for field in self.line)
+        same = [columns for field, columns in self.order.items() if field not in _MAY_DIFFER]
+        same += [*self.ship_to.values(), *self.bill_to.values(), *self.fees.values()]
+        self.order_columns = sorted({index for columns in same for index in columns})
+        self.statuses = _status_rules(mapping, indexes)
+
+
+class TableOrder(ExportedOrder):
+    """Order-level values may be on any one row, or repeated on several."""
+
+    def __init__(self, layout: Layout, rows: Sequence[Cells], *, encoding_guessed: bool = False) -> None:
+        self._layout, self._mapping = layout, layout.mapping
+        self._rows = rows
+        self._encoding_guessed = encoding_guessed
+        self._currency = ""
+        self._conflict: int | None = None
+        self._order = merged = list(rows[0])
+        for row in rows[1:]:
+            for index in layout.order_columns:
+                if row[index] and row[index] != merged[index]:
+                    self._conflict = index if merged[index] else self._conflict
+                    merged[index] = row[index]
+        self._fields = _texts(merged, layout.order)
+
+    def number(self) -> str:
+        return check_id(self._fields["order_id"], self._layout.names[self._layout.id_column])
+
+    def internal_id(self) -> str:
+        text = self._fields.get("shop_order_id", "")
+        return text if _INTACT_ID.fullmatch(text) else ""
+
+    def skip_reasons(self) -> set[SkipReason]:
+        reasons: set[SkipReason | None] = set()
+        for index, rules in self._layout.statuses.items():
+            values = [row[index].casefold() for row in self._rows if row[index]]
+            if not values and "" not in rules:
+                raise CommandRefused(
+                    "is empty; check that no row of the order is missing", field=self._layout.names[index]
+                )
+            for value in values or [""]:
+                reasons.add(rules.get(value, rules["*"]))
+        if re.search("[1-9]", self._fields.get("refunded", "")):
+            reasons.add(SkipReason.PARTIALLY_REFUNDED)
+        columns = self._layout.line.get("fulfillment_status", ())
+        if done := [
+            row for row in self._rows for i in columns if row[i].lower() in {"fulfilled", "partial", "shipped"}
+        ]:
+            reasons.discard(SkipReason.PARTIALLY_FULFILLED)  # gift cards, which shops fulfill at once, do not count
+            reasons.update(
+                SkipReason.PARTIALLY_FULFILLED for row in done if not _is_digital(_texts(row, self._layout.line))
+            )
+        return {reason for reason in reasons if reason}
+
+    def details(self) -> Details:
+        layout, mapping, field = self._layout, self._mapping, self._fields.get
+        if self._conflict is not None:
+            advice = "check for two orders with one ID, or map a per-row amount under [line]"
+            raise CommandRefused(f"differs between the rows of the order; {advice}", field=layout.names[self._conflict])
+        ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
+        if self._encoding_guessed:
+            self._check_encoding(ship_to)
+        without_address = not ship_to and bool(method) and not re.search("[1-9]", field("shipping", ""))
+        return Details(
+            shop=mapping.shop,
+            ship_to=ship_to,
+            bill_to=self._address(layout.bill_to),
+            shipping_method=method,
+            pickup=method in mapping.pickup_methods or (mapping.pickup_without_address and without_address),
+            email=self._values("email")[0],
+            phone=self._values("phone")[0],
+            note=" ".join(dict.fromkeys(self._values("note"))),
+            gift_message=" ".join(dict.fromkeys(self._values("gift_message"))),
+            ordered_at=field("ordered_at") or self._values("ordered_at")[0],
+            date_format=mapping.date_format,
+            channel=self._values("channel")[0],
+            language=field("language", ""),
+            tags=self._values("tags")[0],
+        )
+
+    def amounts(self) -> ExportedAmounts:
+        layout, mapping, order, column = self._layout, self._mapping, self._order, self._layout.order.get
+        self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
+        if self._fields.get("total") == "":
+            raise CommandRefused("is empty; check that no row of the order is missing", field=mapping.order["total"][0])
+        if self._sum(order, column("outstanding")) < 0:
+            raise TotalMismatch(
+                "is negative, so items may have been removed in the shop; check the rows and set it to 0",
+                field=mapping.order["outstanding"][0],
+            )
+        rows = self._distinct_rows()
+        amounts = ExportedAmounts(
+            currency=self._currency,
+            lines=self._lines(rows),
+            fees=[(name, self._sum(order, columns)) for name, columns in layout.fees.items()],
+            shipping=self._sum(order, column("shipping")),
+            shipping_tax=self._sum(order, column("shipping_tax")),
+            tax_included=False if self._currency in mapping.tax_added_in else mapping.tax_included,
+            discount=abs(self._sum(order, column("discount"))),
+            subtotal=self._sum(order, column("subtotal")) if self._fields.get("subtotal") else None,
+            total=self._sum(order, column("total")) if column("total") else None,
+        )
+        if layout.has_row_charges:
+            self._add_row_charges(amounts, rows)
+        itemized_tax = amounts.tax + amounts.shipping_tax + sum([line.tax for line in amounts.lines])
+        amounts.tax = self._sum(order, column("tax")) or itemized_tax
+        return amounts
+
+    def _add_row_charges(self, amounts: ExportedAmounts, rows: Sequence[Cells]) -> None:
+        column, fees = self._layout.line.get, 0
+        for row in rows:
+            amounts.shipping += self._sum(row, column("shipping")) - abs(self._sum(row, column("shipping_discount")))
+            amounts.shipping_tax += self._sum(row, column("shipping_tax"))
+            amounts.tax += self._sum(row, column("fee_tax"))
+            fees += self._sum(row, column("fee"))
+        amounts.fees.append(("Fees", fees))
+
+    def _distinct_rows(self) -> Sequence[Cells]:
+        """Drop rows that repeat a line ID. Without a total to check, reject rows that may not belong to the order."""
+        layout, rows = self._layout, self._rows
+        if len(rows) == 1:
+            return rows
+        has_total = "total" in layout.order
+        if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
+            advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
+            raise CommandRefused(f"is empty in a following row; {advice}", field=layout.names[layout.id_column])
+        if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
+            return list(dict.fromkeys(map(tuple, rows)))
+        if not has_total and len(set(map(tuple, rows))) < len(rows):
+            raise CommandRefused("has identical rows; remove or merge them, or map order.total or line.line_id")
+        return rows
+
+    def _lines(self, rows: Sequence[Cells]) -> list[ExportedLine]:
+        lines: dict[str | int, ExportedLine] = {}
+        for number, row in enumerate(rows):
+            cells = _texts(row, self._layout.line)
+            key = check_id(cells.get("line_id", ""), "line_id") or number
+            discount = abs(self._sum(row, self._layout.line.get("discount")))
+            if key not in lines:
+                if any(cells.values()):
+                    lines[key] = self._line(row, cells, discount)
+            elif cells.get("amount") or cells.get("unit_price"):
+                raise CommandRefused("is the same in two rows that differ; remove the outdated row", field="line_id")
+            else:  # a row for a further promotion of the same line
+                lines[key].amount -= discount
+                lines[key].discount += discount
+        return list(lines.values())
+
+    def _line(self, row: Cells, cells: Mapping[str, str], discount: int) -> ExportedLine:
+        column, names = self._layout.line.get, self._mapping.line
+        quantity = parse_quantity(cells["quantity"], names["quantity"][0], self._mapping.decimal)
+        if quantity and not (cells.get("amount") or cells.get("unit_price")):
+            raise CommandRefused(
+                "is empty; write 0 for a free item", field=(names.get("amount") or names["unit_price"])[0]
+            )
+        return ExportedLine(
+            sku=check_id(cells.get("sku", ""), "sku"),
+            name=cells.get("name", ""),
+            quantity=quantity,
+            amount=self._sum(row, column("amount")) + self._sum(row, column("unit_price"), quantity) - discount,
+            discount=discount,
+            tax=self._sum(row, column("tax")),
+            digital=_is_digital(cells),
+            line_id=cells.get("line_id", ""),
+            text=cells.get("text", ""),
+        )
+
+    def _sum(self, row: Cells, columns: Sequence[int] | None, quantity: int = 1) -> int:
+        total = 0
+        for index in columns or ():
+            if cell := row[index]:
+                total += parse_amount(cell, self._currency, self._layout.names[index], self._mapping.decimal, quantity)
+        return total
+
+    def _values(self, field: str) -> list[str]:
+        return [row[i] for i in self._layout.order.get(field, ()) for row in self._rows if row[i]] or [""]
+
+    def _address(self, columns: Mapping[str, list[int]]) -> dict[str, str]:
+        address = _texts(self._order, columns)
+        if not any(address.values()):
+            return {}
+        address["country"] = address.get("country") or self._mapping.country
+        return address
+
+    def _check_encoding(self, ship_to: Mapping[str, str]) -> None:
+        """Accept Windows-1252 as a guess only for addresses in countries that use it."""
+        country = billing_address(ship_to).get("country", "")
+        if not "".join(ship_to.values()).isascii() and not _WINDOWS_1252_COUNTRIES.fullmatch(country):
+            advice = "pass the file's encoding, such as --encoding cp1252, cp1250 or cp932"
+            raise CommandRefused(f"is not UTF-8 and may be misread; {advice}", field="ship_to")
+
+
+def _texts(row: Cells, fields: Mapping[str, list[int]]) -> dict[str, str]:
+    return {
+        field: row[columns[0]] if len(columns) == 1 else " ".join([row[index] for index in columns if row[index]])
+        for field, columns in fields.items()
+    }
+
+
+def _is_digital(line: Mapping[str, str]) -> bool:
+    return not parse_boolean(line.get("requires_shipping") or "true", "requires_shipping")
+
+
+def _status_rules(mapping: TableMapping, indexes: Mapping[str, int]) -> dict[int, dict[str, SkipReason | None]]:
+    """Return the skip reason by column and value. `*` stands for all other values that are not empty."""
+    rules: dict[str, dict[str, SkipReason | None]] = {
+        name: {"*": SkipReason.OTHER_STATUS, **dict.fromkeys(map(str.casefold, values))}
+        for name, values in mapping.require.items()
+    }
+    for reason, columns in mapping.skip.items():
+        for name, values in columns.items():
+            rules.setdefault(name, {"*": None, "": None}).update(dict.fromkeys(map(str.casefold, values), reason))
+    return {indexes[name]: values for name, values in rules.items() if name in indexes}

@@ -1,0 +1,128 @@
+"""Read an order from WooCommerce's REST API (v2 or v3) or webhooks."""
+
+import re
+from html import unescape
+
+from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.shop_order import Details, ExportedOrder, SkipReason, as_label
+from orderwright.application.imports.values import parse_currency
+
+_STATUSES = {
+    "processing": set(),
+    "on-hold": {SkipReason.UNPAID},
+    # These checkouts were never completed, so they stay skipped when unpaid orders are included.
+    "pending": {SkipReason.UNPAID, SkipReason.OTHER_STATUS},
+    "failed": {SkipReason.UNPAID, SkipReason.OTHER_STATUS},
+    "completed": {SkipReason.FULFILLED},
+    "shipped": {SkipReason.FULFILLED},
+    "delivered": {SkipReason.FULFILLED},
+    "partial-shipped": {SkipReason.PARTIALLY_FULFILLED},
+    "cancelled": {SkipReason.CANCELLED},
+    "trash": {SkipReason.CANCELLED},
+    "refunded": {SkipReason.REFUNDED},
+}
+_PICKUP_METHODS = ("local_pickup", "legacy_local_pickup", "pickup_location")
+_HTML_TAG = re.compile(r"</?(span|a|p|b|strong|em|br)\b[^<>]*>")
+
+
+class WooCommerceOrder(ExportedOrder):
+    """The API gives amounts after discounts and before tax, even if the shop's prices include tax."""
+
+    def __init__(self, order: JsonObject) -> None:
+        self._order = order
+
+    def number(self) -> str:
+        """Use `id`: plugins can change `number`, and a renumbered order would ship again."""
+        self._order.require("id")
+        return self._order.text("id")
+
+    def skip_reasons(self) -> set[SkipReason]:
+        order = self._order
+        order.require("status")
+        reasons = set(_STATUSES.get(order.text("status").removeprefix("wc-"), {SkipReason.OTHER_STATUS}))
+        if order.array("refunds"):
+            reasons.add(SkipReason.PARTIALLY_REFUNDED)
+        if order.text("payment_method") == "cod":
+            reasons.add(SkipReason.UNPAID)
+        if any(e.text("key") == "_wcpay_mode" and e.text("value") == "test" for e in order.children("meta_data")):
+            reasons.add(SkipReason.TEST)
+        return reasons
+
+    def amounts(self) -> ExportedAmounts:
+        order = self._order
+        order.require("total", "line_items")
+        currency = parse_currency(order.text("currency"))
+        return ExportedAmounts(
+            currency=currency,
+            lines=[_line(item, currency) for item in order.children("line_items")],
+            fees=[
+                (as_label(_plain(fee.text("name"))) or "Fee", fee.amount("total", currency))
+                for fee in order.children("fee_lines")
+            ]
+            + [("Tax on discounts", self._negative_fee_tax(currency))],
+            shipping=order.amount("shipping_total", currency),
+            shipping_tax=order.amount("shipping_tax", currency),
+            tax=order.amount("total_tax", currency) - self._negative_fee_tax(currency),
+            tax_included=False,
+            total=order.amount("total", currency),
+        )
+
+    def details(self) -> Details:
+        order = self._order
+        billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")
+        return Details(
+            shop="WooCommerce",
+            ship_to=_address(shipping if shipping.text("address_1", "address_2", "city") else billing),
+            bill_to=_address(billing),
+            shipping_method=methods[0].text("method_title") if methods else "",
+            pickup=bool(methods) and all(method.text("method_id").startswith(_PICKUP_METHODS) for method in methods),
+            email=billing.text("email"),
+            phone=shipping.text("phone") or billing.text("phone"),
+            note=_plain(order.text("customer_note")),
+            ordered_at=f"{utc.removesuffix('Z')}Z"
+            if (utc := order.text("date_created_gmt"))
+            else order.text("date_created"),
+        )
+
+    def _negative_fee_tax(self, currency: str) -> int:
+        """Return the tax of negative fees. Plugins use them as discounts, which leave the lines' tax unchanged."""
+        return sum(min(fee.amount("total_tax", currency), 0) for fee in self._order.children("fee_lines"))
+
+
+def _line(item: JsonObject, currency: str) -> ExportedLine:
+    item.require("total")
+    amount = item.amount("total", currency)
+    options = [
+        f"{entry.text('display_key', 'key')}: {entry.text('display_value', 'value')}"
+        for entry in item.children("meta_data")
+        if not entry.text("key").startswith("_") and isinstance(entry.values.get("value"), str) and entry.text("value")
+    ]
+    return ExportedLine(
+        sku=item.text("sku"),
+        name=_plain(item.text("name")),
+        quantity=item.quantity("quantity"),
+        amount=amount,
+        discount=max(item.amount("subtotal", currency) - amount, 0),
+        tax=item.amount("total_tax", currency),
+        line_id=item.text("id"),
+        text=_plain("; ".join(options)),
+    )
+
+
+def _address(address: JsonObject) -> dict[str, str]:
+    parts = {
+        "name": f"{address.text('first_name')} {address.text('last_name')}",
+        "company": address.text("company"),
+        "street": address.text("address_1"),
+        "street2": address.text("address_2"),
+        "city": address.text("city"),
+        "region": address.text("state"),
+        "postal_code": address.text("postcode"),
+        "country": address.text("country"),
+    }
+    return {name: _plain(text) for name, text in parts.items()}
+
+
+def _plain(html: str) -> str:
+    return unescape(_HTML_TAG.sub("", html[:4000])).strip()

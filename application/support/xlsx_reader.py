@@ -1,0 +1,85 @@
+"""Read a sheet of an XLSX workbook as lines of CSV, for `csv_reader.Table`."""
+
+import re
+import warnings
+from collections.abc import Generator, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any, BinaryIO
+from zipfile import ZipFile
+
+from orderwright.application.support.text_files import TextLines, UnreadableTextError
+
+SIGNATURES = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")  # the second is .xls or an encrypted workbook
+MAX_UNPACKED_MB = 200
+MAX_PRELOADED_MB = 32  # openpyxl streams sheets, but keeps shared strings and styles in memory
+MAX_ROWS = 1_048_576
+MAX_COLUMNS = 1_000
+
+_LINE_BREAKS = re.compile(r"(?:_x000D_|[\r\n])+")
+
+
+class XlsxLines(TextLines):
+    """Yields one line per row. Formulas give their saved results. Iteration raises `UnreadableTextError`."""
+
+    def __init__(self, path: Path, sheet: str = "") -> None:
+        super().__init__(path)
+        self._sheet = sheet
+
+    def __iter__(self) -> Generator[str, None, None]:
+        from openpyxl import load_workbook
+
+        with self.path.open("rb") as file, warnings.catch_warnings():
+            warnings.filterwarnings("ignore", module="openpyxl")  # about styles and extensions that it cannot save
+            try:
+                _check_size(file)
+                with closing(load_workbook(file, read_only=True, data_only=True, keep_links=False)) as workbook:
+                    yield from _lines(self._select(workbook.worksheets))
+            except UnreadableTextError:
+                raise
+            except Exception as error:  # openpyxl raises many exception types for damaged files
+                raise UnreadableTextError(
+                    "the file is compressed, damaged, password-protected, or an .xls or .ods spreadsheet: "
+                    "unpack it, or save it as .xlsx or CSV"
+                ) from error
+
+    def _select(self, sheets: list[Any]) -> Any:  # noqa: ANN401 - openpyxl has no annotations
+        visible = [sheet for sheet in sheets if sheet.sheet_state == "visible"]
+        if not self._sheet:
+            self.notices = [f"only the first sheet, {visible[0].title!r}, was read"] if len(visible) > 1 else []
+            return visible[0]
+        for sheet in sheets:
+            if sheet.title == self._sheet:
+                return sheet
+        raise UnreadableTextError(f"there is no sheet {self._sheet!r}; the sheets are {[s.title for s in visible]}")
+
+
+def _check_size(file: BinaryIO) -> None:
+    """Check the declared sizes. `zipfile` never unpacks more than those."""
+    with ZipFile(file) as archive:
+        parts = archive.infolist()
+    preloaded = [part for part in parts if not part.filename.startswith(("xl/worksheets/", "xl/media/"))]
+    for subset, limit, noun in ((parts, MAX_UNPACKED_MB, "data"), (preloaded, MAX_PRELOADED_MB, "text and styles")):
+        if sum(part.file_size for part in subset) > limit * 1_048_576:
+            raise UnreadableTextError(f"the workbook unpacks to more than {limit} MB of {noun}: save it as CSV")
+
+
+def _lines(sheet: Any) -> Iterator[str]:  # noqa: ANN401 - openpyxl has no annotations
+    sheet.reset_dimensions()  # some programs declare too few rows
+    for number, row in enumerate(sheet.iter_rows(), 1):
+        if number > MAX_ROWS or len(row) > MAX_COLUMNS:
+            raise UnreadableTextError(
+                f"the sheet has more than {MAX_ROWS} rows or {MAX_COLUMNS} columns: save it as CSV"
+            )
+        yield ";".join(["" if cell.value is None else _cell(cell.value, cell.number_format) for cell in row]).rstrip(
+            ";"
+        )
+
+
+def _cell(value: object, number_format: str) -> str:
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        if "%" in number_format:
+            return f"{value:%}"
+        # Spreadsheets keep 15 digits. A longer ID comes out in scientific notation, which callers reject.
+        return f"{round(value, 10):.15G}".zfill(0 if number_format.strip("0") else len(number_format))
+    return '"' + _LINE_BREAKS.sub(" ", str(value)).replace('"', '""') + '"'

@@ -1,0 +1,28 @@
+"""Decide which changes to an imported order, made in the shop, an operator must review."""
+
+from orderwright.domain.process.events import ShopChange
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.steps.context import require_placed
+
+UNPAID_SUFFIX = " (unpaid at import)"
+"""Ends `settled.by` if the user chose to ship before the shop was paid. It is stored, so it must never change."""
+
+
+def can_still_ship(view: OrderView) -> bool:
+    """Return whether the order has goods that a hold could stop."""
+    return view.has_unshipped_goods() and not view.order.is_ending()
+
+
+def has_shipped(view: OrderView) -> bool:
+    """Return whether any physical goods have left or certainly will."""
+    shipped = view.handed_over()
+    return any(part.warehouse and part.fulfillment_id in shipped for part in view.order.assignments)
+
+
+def needs_review(view: OrderView, change: ShopChange) -> bool:
+    """Return False for a change that is expected, such as the shop recording Orderwright's own shipment."""
+    if not can_still_ship(view):
+        return change in {ShopChange.CANCELLED, ShopChange.EDITED} and has_shipped(view)
+    if change is ShopChange.UNPAID:
+        return not any(part.by.endswith(UNPAID_SUFFIX) for part in require_placed(view).settled)
+    return not (change is ShopChange.PARTIALLY_FULFILLED and has_shipped(view))

@@ -1,0 +1,109 @@
+"""The options that tell `submit` and `demo --orders` how to read an order file."""
+
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import typer
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+
+if TYPE_CHECKING:
+    from datetime import tzinfo
+    from io import FileIO
+
+    from orderwright.application.imports.order_file import OrderFile
+
+FromShop = Annotated[
+    Literal["shopify", "woocommerce", "amazon", "orderwright"] | None,
+    typer.Option("--from", help="format of the file (default: detected, but orderwright for a pipe)"),
+]
+MappingFile = Annotated[
+    Path | None, typer.Option(help="TOML file that maps the columns of a CSV or XLSX file", exists=True, dir_okay=False)
+]
+Encoding = Annotated[str | None, typer.Option(help="encoding of a non-Unicode file, such as cp1252")]
+IdPrefix = Annotated[str, typer.Option(help="text to put before each order ID; always use the same one for a shop")]
+SkuFromName = Annotated[bool, typer.Option("--sku-from-name", help="use the product name if a line has no SKU")]
+IncludeUnpaid = Annotated[
+    bool, typer.Option("--include-unpaid", help="also ship orders that are paid later, such as on invoice")
+]
+
+
+@dataclass(frozen=True, slots=True)
+class OrderFileOptions:
+    """The values of the options. Invalid combinations raise `Usage`."""
+
+    shop: str | None
+    mapping: Path | None
+    encoding: str | None
+    id_prefix: str
+    sku_from_name: bool
+    include_unpaid: bool
+
+    def __post_init__(self) -> None:
+        if self.shop and self.mapping:
+            raise Usage("pass either --from or --mapping, not both")
+        try:
+            "".encode(self.encoding or "utf-8")
+        except (LookupError, ValueError):
+            advice = "common ones are cp1252, cp1250 and latin-1"
+            raise Usage(f"--encoding: unknown encoding {self.encoding!r}; {advice}") from None
+
+    def converts(self, path: Path | None) -> bool:
+        """Return whether the input is a shop's export. A pipe, which has no path, is not inspected."""
+        from orderwright.application.imports.detection import detect_format
+
+        if self.mapping or (self.shop or (path and detect_format(path, self.encoding))) not in {None, "orderwright"}:
+            return True
+        if self.id_prefix or self.sku_from_name or self.include_unpaid:
+            raise Usage(
+                "--id-prefix, --sku-from-name and --include-unpaid need a shop's export; name its format with --from"
+            )
+        return False
+
+    @contextmanager
+    def open(self, cli: Cli, source: "Path | FileIO", zone: "tzinfo | None" = None) -> "Iterator[OrderFile]":
+        """Read the file and print what was assumed. If it is unusable, print the cause and exit."""
+        from orderwright.application.imports.mapping import load_mapping
+        from orderwright.application.imports.open_file import UnknownTableError, open_order_file
+        from orderwright.application.imports.shop_order import ImportOptions
+
+        shop = self.shop if self.converts(source if isinstance(source, Path) else None) else "orderwright"
+        options = ImportOptions(
+            id_prefix=self.id_prefix,
+            sku_from_name=self.sku_from_name,
+            include_unpaid=self.include_unpaid,
+            zone=zone or cli.settings.zone,
+        )
+        with ExitStack() as stack:
+            try:
+                mapping = load_mapping(self.mapping) if self.mapping else None
+                path = source if isinstance(source, Path) else stack.enter_context(_temporary_copy(source))
+                file = stack.enter_context(
+                    open_order_file(path, options, shop=shop, mapping=mapping, encoding=self.encoding)
+                )
+            except CommandRefused as error:
+                if isinstance(error, UnknownTableError) and cli.output_format == "table":
+                    sys.stdout.write(error.draft)
+                elif isinstance(error, UnknownTableError):
+                    cli.object({"draft_mapping": error.draft})
+                cli.echo(f"nothing was submitted: {error}")
+                raise typer.Exit(FAILED) from None
+            cli.echo("\n".join([f"reading {file.description}", *(f"warning: {text}" for text in file.warnings)]))
+            yield file
+
+
+@contextmanager
+def _temporary_copy(pipe: "FileIO") -> Iterator[Path]:
+    from shutil import copyfileobj
+    from tempfile import NamedTemporaryFile
+
+    with NamedTemporaryFile(prefix="orderwright-input-") as copy:
+        copyfileobj(pipe, copy)
+        copy.flush()
+        yield Path(copy.name)

@@ -1,0 +1,153 @@
+"""The progress display, report and dry-run preview of `orderwright submit`."""
+
+import sys
+import time
+from collections.abc import Callable, Mapping
+from contextlib import nullcontext
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from orderwright.entrypoints.cli.command import Cli
+
+if TYPE_CHECKING:
+    from orderwright.application.imports.preview import Preview
+    from orderwright.application.intake.submit_report import RejectedLine, SubmitReport
+
+REPORT_INTERVAL_S = 5.0
+PREVIEW_LINES = 10
+
+ProgressCallback = Callable[["SubmitReport"], None]
+
+
+def print_report(cli: Cli, report: "SubmitReport", rejects: Path | None, *, imported: bool) -> None:
+    """Print the problems and the counts. An imported shop export has additional counts."""
+    print_problems(cli, report, rejects)
+    names = ("read", "accepted", "already_known", "differing", "refused", "unknown")
+    extra = {"skipped": _skipped(cli, report), "flagged": report.flagged} if imported else {}
+    cli.object({name: getattr(report, name) for name in names} | extra)
+
+
+def print_preview(cli: Cli, preview: "Preview", rejects: Path | None) -> None:
+    """Print the result of a dry run."""
+    from orderwright.application.support.logs import printable
+
+    report = preview.report
+    print_problems(cli, report, rejects)
+    counts = {
+        "read": report.read,
+        "valid": report.accepted,
+        "refused": report.refused,
+        "skipped": _skipped(cli, report),
+    }
+    if cli.output_format == "table":
+        for order in preview.first_orders:
+            print(*map(printable, _describe(order)), "", sep="\n")
+        cli.object({**counts, "totals": ", ".join(_money(total, code) for code, total in preview.totals.items())})
+    else:
+        cli.object({**counts, "totals": preview.totals, "first_orders": preview.first_orders})
+    cli.echo("dry run: nothing was stored, and the orders were not compared with earlier submissions")
+
+
+def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> None:
+    """Print the first rejections, the warnings and the reason for stopping."""
+    from orderwright.application.submission import NOT_UTF8
+
+    for line in report.first_refused:
+        cli.echo(_format_rejection(line))
+    for line in report.first_differing:
+        cli.echo(f"line {line.line} ({line.order_id}): ID already accepted with different content; order unchanged")
+    if more := report.refused + report.differing - len(report.first_refused) - len(report.first_differing):
+        rest = f"see {rejects} for all of them" if rejects else "use --rejects FILE to save them all"
+        cli.echo(f"... and {more} more rejected lines; {rest}")
+    if any(error.reason == NOT_UTF8 for line in report.first_refused for error in line.errors):
+        cli.echo("specify the file's encoding, such as --encoding cp1252 for Western European Windows files")
+    for message, (count, order_ids) in report.warnings.items():
+        others = f" and {count - len(order_ids)} more" if count > len(order_ids) else ""
+        cli.echo(f"{', '.join(order_ids)}{others}: {message}")
+    _print_stop_reason(cli, report)
+
+
+def _print_stop_reason(cli: Cli, report: "SubmitReport") -> None:
+    if report.unknown:
+        cli.echo(f"{report.unknown} orders got no response; submit the file again (duplicates are skipped)")
+    if report.stopped:
+        cli.echo(f"stopped: {report.stopped}")
+    if report.interrupted:
+        cli.echo(f"interrupted: {report.accepted} orders were accepted; submit the file again to continue")
+
+
+def _skipped(cli: Cli, report: "SubmitReport") -> object:
+    counts = dict(sorted(report.skipped.items()))
+    if cli.output_format != "table":
+        return counts
+    return ", ".join(f"{count} {reason.replace('_', ' ')}" for reason, count in counts.items()) or 0
+
+
+def _describe(order: Mapping[str, Any]) -> list[str]:
+    currency, lines, address = order["currency"], order["lines"], order.get("ship_to", {})
+    amounts = [(f"{line['quantity']} x {line['sku']}", line["amount"]) for line in lines[:PREVIEW_LINES]]
+    if rest := lines[PREVIEW_LINES:]:
+        amounts.append((f"{len(rest)} more lines", sum(line["amount"] for line in rest)))
+    charges = [("shipping", order["shipping"]), ("tax", order.get("tax", 0)), ("discount", -order.get("discount", 0))]
+    charges += [(fee["name"], fee["amount"]) for fee in order.get("fees", ())]
+    amounts += [*(charge for charge in charges if charge[1]), ("total", order["total"])]
+    amounts += [(f"settled by {part['by']}", part["amount"]) for part in order.get("settled", ())]
+    return [
+        f"{order['order_id']}  {order.get('service', 'standard')}  {order.get('ordered_at', '')}".rstrip(),
+        f"  to {', '.join(address.values())}" if address else "  no shipping address",
+        *(f"  {label:44} {_money(amount, currency):>16}" for label, amount in amounts),
+    ]
+
+
+def _money(amount: int, currency: str) -> str:
+    from orderwright.domain.money_formatting import format_money
+    from orderwright.domain.values import Money
+
+    return format_money(Money(amount=amount, currency=currency))
+
+
+def _format_rejection(line: "RejectedLine") -> str:
+    order = f" ({line.order_id})" if line.order_id else ""
+    return f"line {line.line}{order}: {line.reason}"
+
+
+def submit_progress(size: int | None) -> "nullcontext[ProgressCallback] | _BarProgress":
+    return _BarProgress(size) if sys.stderr.isatty() else nullcontext(_LineProgress().show)
+
+
+class _LineProgress:
+    """Prints a progress line every few seconds."""
+
+    def __init__(self) -> None:
+        self._next_report_at = time.monotonic() + REPORT_INTERVAL_S
+
+    def show(self, report: "SubmitReport") -> None:
+        if time.monotonic() >= self._next_report_at:
+            self._next_report_at += REPORT_INTERVAL_S
+            rejected = report.refused + report.differing
+            Cli.echo(f"{report.accepted} accepted, {report.already_known} duplicates, {rejected} rejected")
+
+
+class _BarProgress:
+    """A terminal progress bar. Log lines appear above it."""
+
+    def __init__(self, size: int | None) -> None:
+        from rich.console import Console
+        from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+
+        columns = (BarColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
+        self._bar = Progress(*columns, console=Console(stderr=True, markup=False), transient=True)
+        self._task = self._bar.add_task("reading", total=size)
+        self._started_at = time.monotonic()
+
+    def __enter__(self) -> ProgressCallback:
+        self._bar.start()
+        return self._show
+
+    def __exit__(self, *_: object) -> None:
+        self._bar.stop()
+
+    def _show(self, report: "SubmitReport") -> None:
+        rate = (report.accepted + report.already_known) / max(0.001, time.monotonic() - self._started_at)
+        text = f"{report.accepted:,} accepted  {report.refused + report.differing:,} rejected  {rate:,.0f}/s"
+        self._bar.update(self._task, completed=report.bytes_read, description=text)

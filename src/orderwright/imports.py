@@ -1,0 +1,6 @@
+"""Convert Shopify, WooCommerce and Amazon orders to order submissions."""
+
+from orderwright.application.imports.converters import from_amazon, from_shopify, from_shopify_csv, from_woocommerce
+from orderwright.application.imports.shop_order import ShopOrder, SkipReason
+
+__all__ = ["ShopOrder", "SkipReason", "from_amazon", "from_shopify", "from_shopify_csv", "from_woocommerce"]
