@@ -4,7 +4,7 @@ from orderwright.application.api import dead_letters, events, labels, orders, st
 from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands import attention, parcels, payments
+from orderwright.application.commands import attention, parcels, payments, shop_changes
 from orderwright.application.commands import orders as order_commands
 from orderwright.application.commands import stock as stock_commands
 from orderwright.application.commands.command import Command
@@ -29,6 +29,7 @@ _TABLE = (
     _command(order_commands.HoldOrder, "/orders/{order_id}/hold", Scope.ORDERS),
     _command(order_commands.ReleaseOrder, "/orders/{order_id}/release", Scope.ORDERS),
     _command(order_commands.ChangeAddress, "/orders/{order_id}/change-address", Scope.ORDERS),
+    _command(shop_changes.FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
     _command(attention.DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
     _command(payments.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
     _command(payments.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),

@@ -65,12 +65,14 @@ class ShopOrder:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportOptions:
-    """The user's choices for a conversion. `zone` applies to times without a UTC offset."""
+    """The user's choices for a conversion. `zone` applies to local times. `stores` are the warehouse IDs."""
 
     id_prefix: str = ""
     sku_from_name: bool = False
     include_unpaid: bool = False
+    include_fulfilled: bool = False
     zone: tzinfo = UTC
+    stores: tuple[str, ...] = ()
 
 
 @dataclass(slots=True, kw_only=True)
@@ -122,6 +124,8 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
             raise CommandRefused("is missing", field="order_id")  # noqa: TRY301 - converted like the other errors
         order_id = validate_id(options.id_prefix + number, "order_id")
         shop_id, reasons = exported.internal_id() or number, exported.skip_reasons()
+        if options.include_fulfilled and SkipReason.FULFILLED in reasons:
+            reasons -= {SkipReason.FULFILLED, SkipReason.PARTIALLY_FULFILLED, SkipReason.OTHER_STATUS}
         if blocking := reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons:
             return ShopOrder(
                 order_id=order_id, shop_order_id=shop_id, skipped=min(blocking, key=list(SkipReason).index)
@@ -159,16 +163,20 @@ def _line(line: ExportedLine, index: int, options: ImportOptions) -> dict[str, A
         advice = "add SKUs in the shop, or pass --sku-from-name to use product names as SKUs"
         raise CommandRefused(f"is missing; {advice}" if line.name else "is missing", field=f"lines[{index}].sku")
     result = {"sku": line.sku or _sku_from_name(line.name), "quantity": line.quantity, "amount": line.amount}
-    line.name = line.name[:200]
+    line.name = _printable(line.name[:200])
     for name in ("name", "tax", "discount", "digital", "line_id", "text", "weight_g"):
         if value := getattr(line, name):
             result[name] = value
     return result
 
 
+def _printable(name: str) -> str:
+    return name if name.isprintable() else "".join(filter(str.isprintable, " ".join(name.split())))
+
+
 def _sku_from_name(name: str) -> str:
     """Shorten a long name with a hash, because variants differ only at the end. Stock depends on this format."""
-    sku = normalize("NFC", " ".join(name[:1000].split()))
+    sku = normalize("NFC", " ".join(_printable(name[:1000]).split()))
     return sku if len(sku) <= MAX_ID_LENGTH else f"{sku[: MAX_ID_LENGTH - 9]}~{sha256(sku.encode()).hexdigest()[:8]}"
 
 
@@ -179,6 +187,7 @@ def _optional_fields(details: Details, options: ImportOptions, warnings: list[st
         "ship_to": billing_address(details.ship_to) if pickup else shipping_address(details.ship_to),
         "bill_to": details.bill_to != details.ship_to and billing_address(details.bill_to),
         "service": "pick-up" if pickup else _EXPRESS.search(method) and "express",
+        "pickup_at": pickup and _pickup_store(method, options.stores, warnings),
         "email": _EMAIL.match(details.email) and details.email,
         "phone": not SCIENTIFIC_NOTATION.fullmatch(details.phone) and details.phone,
         "ordered_at": details.ordered_at and parse_date(details.ordered_at, options.zone, details.date_format),
@@ -198,6 +207,18 @@ def _optional_fields(details: Details, options: ImportOptions, warnings: list[st
     if len(details.note) > 1000:
         warnings.append("the note was shortened to 1,000 characters")
     return {name: value for name, value in fields.items() if value}
+
+
+def _pickup_store(method: str, stores: tuple[str, ...], warnings: list[str]) -> str:
+    """Return the warehouse whose ID occurs in the name of the shipping method, or an empty string for the default."""
+
+    def words(text: str) -> str:
+        return re.sub(r"[\W_]+", " ", f" {text.lower()} ")
+
+    store = max((store for store in stores if words(store) in words(method)), key=len, default="")
+    if not store and len(stores) > 1:
+        warnings.append(f"the pickup method names none of the warehouses, so the pickup is at {stores[0]}")
+    return store
 
 
 def as_label(text: str) -> str:

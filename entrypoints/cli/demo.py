@@ -4,15 +4,24 @@ import shlex
 import sys
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
+from orderwright.entrypoints.cli.order_file_options import (
+    Encoding,
+    FromShop,
+    IncludeUnpaid,
+    MappingFile,
+    OrderFileOptions,
+    SkuFromName,
+)
 from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import stopping
+from orderwright.entrypoints.cli.submit_output import print_problems
 from orderwright.entrypoints.cli.web import has_web_extra
 
 if TYPE_CHECKING:
@@ -32,8 +41,18 @@ UNSUPPORTED_FLAGS = ("database_url", "broker_url")
 
 
 @command(app, "demo", data=True)
-def demo(
+def demo(  # noqa: PLR0913 - one argument per option
     cli: Cli,
+    *,
+    orders: Annotated[
+        Path | None,
+        typer.Option(help="your own order file, to use instead of the samples", exists=True, dir_okay=False),
+    ] = None,
+    shop: FromShop = None,
+    mapping: MappingFile = None,
+    encoding: Encoding = None,
+    sku_from_name: SkuFromName = False,
+    include_unpaid: IncludeUnpaid = False,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=32)] = 3,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = SEED,
     rate: Annotated[float, typer.Option(help="orders submitted per second", min=1)] = 200.0,
@@ -51,16 +70,30 @@ def demo(
             f"the demo uses its own database and settings; remove --{(given or ['config'])[0].replace('_', '-')}"
         )
     from orderwright.entrypoints.demo.data_directory import fresh_demo_directory
+    from orderwright.entrypoints.demo.order_file import OrderFileDemo
     from orderwright.entrypoints.demo.progress import create_display
     from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
+    if orders and payment_service is PaymentService.STRIPE:
+        raise Usage("--orders uses the simulator; remove --payment-service")
+    if not orders and any((shop, mapping, encoding, sku_from_name, include_unpaid)):
+        raise Usage("the options for reading an order file need --orders FILE")
     cli.log_quietly()
+    own = (
+        _read_orders(cli, orders, OrderFileOptions(shop, mapping, encoding, "", sku_from_name, include_unpaid))
+        if orders
+        else []
+    )
     directory = Path(cli.flags.get("data_dir", DEFAULT_DATA_DIR))
     options = Options(
         workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=payment_service is PaymentService.STRIPE
     )
     with stopping() as stopper, fresh_demo_directory(directory), create_display(sys.stderr.isatty()) as display:
-        run = DemoRun(directory, options, display, stopper)
+        run = (
+            OrderFileDemo(directory, options, display, stopper, own)
+            if own
+            else DemoRun(directory, options, display, stopper)
+        )
         try:
             summary = run.execute()
         except Interrupted:
@@ -68,21 +101,40 @@ def demo(
             return INTERRUPTED
         finally:
             run.close()
-    _report(cli, summary, directory)
+    _report(cli, summary, directory, own[0]["order_id"] if own else "NW-10248")
     return FAILED if summary.problems() else 0
 
 
-def _report(cli: Cli, summary: "Summary", directory: Path) -> None:
+def _read_orders(cli: Cli, path: Path, options: OrderFileOptions) -> list[dict[str, Any]]:
+    from orderwright.application.imports.preview import preview
+    from orderwright.entrypoints.demo.order_file import MAX_ORDERS
+
+    if not path.is_file():
+        raise Usage("--orders needs a regular file, not a pipe")
+    with options.open(cli, path, demo=True) as file:
+        result = preview(file, keep=MAX_ORDERS)
+    report = result.report
+    print_problems(cli, report, None)
+    skipped = "".join(f", {count} skipped as {reason.replace('_', ' ')}" for reason, count in report.skipped.items())
+    cli.echo(f"using {len(result.first_orders)} of {report.read} orders: {report.refused} rejected{skipped}")
+    if not result.first_orders:
+        raise typer.Exit(FAILED)
+    return result.first_orders
+
+
+def _report(cli: Cli, summary: "Summary", directory: Path, example_id: str) -> None:
     if cli.output_format != "table":
         cli.object(summary.as_json())
     else:
         _print_summary(summary)
     for problem in summary.problems():
         cli.echo(f"CHECK FAILED: {problem}")
-    cli.echo(_next_steps(directory))
+    cli.echo(_next_steps(directory, example_id))
 
 
 def _print_summary(summary: "Summary") -> None:
+    from orderwright.domain.money_formatting import major_units
+
     rows = [("ORDER", "PAYMENT", "FULFILLMENT", "ORDERS")]
     rows += [(*statuses, str(count)) for statuses, count in sorted(summary.axes.items(), key=lambda item: -item[1])]
     for order, payment, fulfillment, count in rows:
@@ -91,8 +143,9 @@ def _print_summary(summary: "Summary") -> None:
     for kind, sums in summary.ours.items():
         for currency, amount in sums.items():
             external = summary.theirs.get(kind, {}).get(currency, 0)
+            ours, theirs = major_units(amount, currency), major_units(external, currency)
             comparison = "equal" if amount == external else "DIFFERENT"
-            print(f"{kind + ' ' + currency:21}{amount / 100:>18,.2f}{external / 100:>18,.2f}  {comparison}")
+            print(f"{kind + ' ' + currency:21}{ours:>18,}{theirs:>18,}  {comparison}")
     stock = summary.stock
     print(
         f"\nstock     {stock['received']:,} units received = {stock['on hand']:,} on hand"
@@ -108,13 +161,13 @@ def _print_summary(summary: "Summary") -> None:
     )
 
 
-def _next_steps(directory: Path) -> str:
+def _next_steps(directory: Path, example_id: str) -> str:
     executable = program()
     prerequisite = "" if has_web_extra() else " (after pip install 'orderwright[web]')"
     data_dir_option = f"--data-dir {shlex.quote(str(directory))}"
     return (
         "\nExplore the results (the database starts automatically):\n"
-        f"  {executable} orders show NW-10248 {data_dir_option}\n"
+        f"  {executable} orders show {shlex.quote(example_id)} {data_dir_option}\n"
         f"  {executable} orders list --stage cancelled {data_dir_option}\n"
         f"  {executable} stock show {data_dir_option}\n"
         f"  {executable} doctor {data_dir_option}\n"

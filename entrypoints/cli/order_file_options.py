@@ -4,6 +4,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from datetime import UTC
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -14,7 +15,6 @@ from orderwright.entrypoints.cli.command import Cli
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 
 if TYPE_CHECKING:
-    from datetime import tzinfo
     from io import FileIO
 
     from orderwright.application.imports.order_file import OrderFile
@@ -67,8 +67,11 @@ class OrderFileOptions:
         return False
 
     @contextmanager
-    def open(self, cli: Cli, source: "Path | FileIO", zone: "tzinfo | None" = None) -> "Iterator[OrderFile]":
-        """Read the file and print what was assumed. If it is unusable, print the cause and exit."""
+    def open(self, cli: Cli, source: "Path | FileIO", *, demo: bool = False) -> "Iterator[OrderFile]":
+        """Read the file and print what was assumed. If it is unusable, print the cause and exit.
+
+        The demo reads none of the user's settings. It also takes fulfilled orders, which make up most exports.
+        """
         from orderwright.application.imports.mapping import load_mapping
         from orderwright.application.imports.open_file import UnknownTableError, open_order_file
         from orderwright.application.imports.shop_order import ImportOptions
@@ -78,7 +81,9 @@ class OrderFileOptions:
             id_prefix=self.id_prefix,
             sku_from_name=self.sku_from_name,
             include_unpaid=self.include_unpaid,
-            zone=zone or cli.settings.zone,
+            zone=UTC if demo else cli.settings.zone,
+            stores=() if demo else tuple(warehouse.id for warehouse in cli.settings.warehouses),
+            include_fulfilled=demo,
         )
         with ExitStack() as stack:
             try:

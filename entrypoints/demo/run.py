@@ -53,6 +53,8 @@ class Interrupted(OrderwrightError):
 class DemoRun:
     """One run of the demo. Call `execute`, then `close`."""
 
+    behaviour = scenario.BEHAVIOUR
+
     def __init__(self, directory: Path, options: Options, display: Display, stop: StopSignal) -> None:
         self._directory = directory
         self._options = options
@@ -84,22 +86,23 @@ class DemoRun:
         self._start(runtime)
         started_at = time.monotonic()
         users = SimulatedUsers(runtime)
-        units = users.deliver(scenario.first_delivery(self._orders), 1)
-        self._display.echo(
-            f"stocked two warehouses with {units:,} units of {len(list(northwind.stock_receipts()))} SKUs"
-        )
+        self._stock_warehouses(users)
         self._shop_thread = threading.Thread(target=self._run_shop, args=(runtime, users), name="shop", daemon=True)
         self._shop_thread.start()
         self._run_until_finished(runtime, users, started_at)
         return self._summarize(runtime, users, time.monotonic() - started_at)
 
+    def _stock_warehouses(self, users: SimulatedUsers) -> None:
+        units = users.deliver(scenario.first_delivery(self._orders), 1)
+        self._display.echo(
+            f"stocked two warehouses with {units:,} units of {len(list(northwind.stock_receipts()))} SKUs"
+        )
+
     def _start(self, runtime: Runtime) -> None:
         port_file = self._directory / "simulator.port"
         arguments = ["simulator", "--port", str(free_port()), "--port-file", str(port_file)]
         arguments += ["--seed", str(self._options.seed)]
-        self._supervisor.start(
-            Child(name="simulator", arguments=[*arguments, "--behaviour", scenario.BEHAVIOUR], stage=2)
-        )
+        self._supervisor.start(Child(name="simulator", arguments=[*arguments, "--behaviour", self.behaviour], stage=2))
         self._display.echo("starting PostgreSQL, the simulator and the workers ...")
         runtime.maintenance.require_schema()
         self._wait_until(port_file.exists, "the simulator did not start")
@@ -152,7 +155,7 @@ class DemoRun:
                 if self._shop_thread.is_alive():
                     continue
                 users.restock_backorders()
-                if snapshot.ended == snapshot.orders and _is_idle(runtime):
+                if snapshot.ended == snapshot.orders and is_idle(runtime):
                     if refunded:
                         return
                     users.refund_orders(
@@ -201,7 +204,7 @@ class DemoRun:
                 raise Unavailable(f"{timeout_message}; see {self._directory / 'logs'}")
 
 
-def _is_idle(runtime: Runtime) -> bool:
+def is_idle(runtime: Runtime) -> bool:
     """Return whether no jobs are pending and all read models have caught up."""
     jobs = runtime.queries.jobs.counts()
     return not (jobs.due + jobs.later + jobs.running) and all(

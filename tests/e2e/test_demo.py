@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.application.imports.exports import sample_rows, shopify_rows, write_rows
 from tests.e2e.program import Program
 
 pytestmark = [pytest.mark.e2e, pytest.mark.night, pytest.mark.xdist_group("demo")]
@@ -69,3 +70,11 @@ def test_second_demo_is_rejected_and_interrupt_stops_all_processes(standalone: P
         assert "a demo is already running in" in second.err
         assert demo.stop(signal.SIGINT).code == 130
     assert not list((standalone.folder / "d").rglob("postmaster.pid"))
+
+
+def test_demo_processes_a_shop_export(standalone: Program, tmp_path: Path) -> None:
+    pickup = shopify_rows({"Shipping Method": "Local pickup", "Fulfillment Status": "fulfilled"})
+    export = write_rows(tmp_path / "export.csv", [*pickup, *sample_rows()[2:]])
+    result = standalone.call("demo", "--orders", str(export), "--workers", "1", "--json", "--data-dir", "d")
+    assert result.code == 0, result.err
+    assert (result.json()["ended"], result.json()["stock"]["shipped"]) == (3, 12)

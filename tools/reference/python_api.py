@@ -17,7 +17,7 @@ LINE_LENGTH = 100
 
 def blocks() -> list[str]:
     result = []
-    for module in (orderwright, models, commands, outbox, testing):
+    for module in (orderwright, models, commands, outbox, imports, testing):
         names = module.__all__
         result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
         for name in names:

@@ -1,0 +1,105 @@
+"""Shop exports through the CLI and against a real database."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from orderwright import Client
+from tests.application.imports.exports import SAMPLES, shopify_order, shopify_rows, write_rows
+from tests.entrypoints.cli.test_attention import operator as cli  # noqa: F401 - a fixture
+
+
+@pytest.fixture
+def operator(cli, monkeypatch):  # noqa: F811
+    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+    monkeypatch.setattr("orderwright.entrypoints.cli.submit.tune_gc", lambda: None)
+    cli.shop.receive("SC-LAV%2FL")
+    cli.shop.receive("PO%20DAWN%205070")
+    return cli
+
+
+@pytest.fixture
+def submit(operator, tmp_path):
+    def run(content, options="", code=0):
+        path = tmp_path / "export"
+        if isinstance(content, dict):
+            path.write_text(json.dumps(content))
+        else:
+            write_rows(path, content)
+        counts = json.loads(operator.run(f"submit {path} --json {options}", code).stdout)
+        return {name: count for name, count in counts.items() if count and name != "read"}
+
+    return run
+
+
+def shipments(operator):
+    operator.work()
+    return json.loads(operator.run("report shipments --json --from 2000-01-01 --to 2090-01-01").stdout)
+
+
+def test_csv_and_json_are_one_order(operator, submit):
+    assert submit(shopify_rows(), "--dry-run")["totals"] == {"GBP": 4995}
+    assert submit(shopify_rows({"Id": "6.79848E+12"})) == {"accepted": 1}
+    assert submit(shopify_order()) == {"already_known": 1}
+    assert operator.items() == []
+
+
+def test_a_cancellation_holds_the_order_and_is_listed_once(operator, submit):
+    submit(shopify_rows())
+    assert submit(shopify_order(cancelled_at="2026-01-01")) == {"skipped": {"cancelled": 1}, "flagged": 1}
+    assert submit(shopify_rows({"Cancelled at": "2026-01-01"})) == {"skipped": {"cancelled": 1}}
+    assert shipments(operator) == []
+    [item] = operator.items()
+    assert item.problem == "The order was cancelled in the shop after its import"
+    operator.run(item.command)
+    operator.work()
+    assert [item.kind for item in operator.items()] == ["money_owed"]
+
+
+def test_each_change_is_flagged_once(operator, submit):
+    submit(shopify_rows())
+    assert submit(shopify_rows({"Shipping City": "York"}), code=1) == {"differing": 1, "flagged": 1}
+    assert submit(shopify_rows({"Shipping City": "York"}), code=1) == {"differing": 1}
+    assert submit(shopify_rows({"Lineitem sku": "OTHER"}), code=1) == {"differing": 1, "flagged": 1}
+    assert submit(shopify_rows({"Total": "20.00"}), code=1) == {"refused": 1, "flagged": 1}
+    assert submit(shopify_rows({"Fulfillment Status": "fulfilled"}))["flagged"] == 1
+    for item in operator.items():
+        operator.run(f"attention dismiss '#1051' {item.key} --reason checked")
+    assert [item.kind for item in operator.items()] == ["hold"]
+
+
+def test_a_shipped_order_is_reported_with_the_shops_ids_and_flagged_only_if_cancelled(operator, submit):
+    submit(shopify_order(), "--id-prefix uk-")
+    rows = [(r["order_id"], r["shop_order_id"], r["line_id"]) for r in shipments(operator) if r["tracking_number"]]
+    assert rows == [("uk-#1051", "6798481555755", "12"), ("uk-#1051", "6798481555755", "11")]
+    assert "flagged" not in submit(shopify_order(fulfillment_status="fulfilled"), "--id-prefix uk-")
+    submit(shopify_order(cancelled_at="2026-01-01"), "--id-prefix uk-")
+    assert "Goods have shipped" in operator.items()[0].action
+
+
+def test_another_shops_order_needs_a_prefix(submit):
+    submit(shopify_rows())
+    assert submit(shopify_order(id=77), code=1) == {"refused": 1}
+    assert "flagged" not in submit(shopify_order(id=77, cancelled_at="2026-01-01"))
+    assert submit(shopify_order(id=77), "--id-prefix b-") == {"accepted": 1}
+
+
+def test_the_rejects_file_can_be_submitted(operator, submit, tmp_path):
+    rejects = tmp_path / "rejects"
+    submit(shopify_rows({"Lineitem sku": "", "Lineitem name": "=1+1"}), f"--rejects {rejects}", code=1)
+    assert b",'=1+1," in rejects.read_bytes()
+    assert rejects.read_bytes().count(b"--sku-from-name") == 2
+    assert "2 x =1+1" in operator.run(f"submit {rejects} --sku-from-name --dry-run -o table").stdout
+    operator.run(f"submit {SAMPLES / 'woocommerce.json'} --rejects {rejects}", 1)
+    operator.run(f"submit {rejects} --sku-from-name")
+
+
+def test_the_documented_webhook_handler_flags_changes(operator, submit):
+    page = (Path(__file__).parents[3] / "docs/how-to/import-shop-exports.md").read_text(encoding="utf-8")
+    exec(page.split("```python")[1].split("```")[0], example := {})
+    submit(shopify_rows())
+    moved = {"shipping_address": shopify_order()["shipping_address"] | {"city": "York"}}
+    for changes in ({}, {"name": "#2", "cancelled_at": "2026-01-01"}, moved, {"cancelled_at": "2026-01-01"}):
+        example["handle_order"](Client.from_runtime(operator.runtime), json.dumps(shopify_order(**changes)))
+    assert sorted(item.problem.split()[3] for item in operator.items()) == ["cancelled", "edited"]
