@@ -22,7 +22,7 @@ def detect_format(path: Path, encoding: str | None) -> str:
     except UnreadableTextError:
         return "orderwright"
     if not _JSON.search(start):
-        is_table = b"\0" not in start and any(start.count(delimiter) > 1 for delimiter in b",;\t|")
+        is_table = b"\0" not in start[:100] and any(start.count(delimiter) > 1 for delimiter in b",;\t|")
         return "table" if is_table else "orderwright"
     for shop, keys in _JSON_KEYS.items() if _LINE_ITEMS.search(start) else ():
         if any(key in start for key in keys):

@@ -24,11 +24,10 @@ _HEADERS = {"shopify": {"name", "financialstatus", "lineitemquantity"}, "amazon"
 class UnknownTableError(CommandRefused):
     """The table needs a mapping. `draft` is a guess at one."""
 
-    def __init__(self, draft: str) -> None:
+    def __init__(self, draft: str, notices: list[str]) -> None:
         self.draft = draft
-        super().__init__(
-            "this table is not a Shopify or Amazon export; save the draft mapping, check it and pass it with --mapping"
-        )
+        advice = "save the draft mapping, check it and pass it with --mapping"
+        super().__init__("\n".join([f"this table is not a Shopify or Amazon export; {advice}", *notices]))
 
 
 @contextmanager
@@ -65,4 +64,4 @@ def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
             return builtin_mapping(name)
     # The header is the first row with the most cells that contain letters.
     header = max(rows, key=lambda row: sum(any(map(str.isalpha, cell)) for cell in row), default=[])
-    raise UnknownTableError(draft_mapping(header[:1000]))
+    raise UnknownTableError(draft_mapping(header[:1000]), text.notices)

@@ -149,7 +149,7 @@ class ShopifyOrder(ExportedOrder):
 
     def _money(self, part: JsonObject, key: str) -> int:
         paid = part.child(f"{key}_set").child("presentment_money")
-        if paid.text("currency_code") == self._currency:
+        if paid.text("currency_code").upper() == self._currency:
             return paid.amount("amount", self._currency)
         amount = part.amount(key, self._currency)
         if amount and self._currency != self._order.text("currency").upper():

@@ -61,14 +61,16 @@ class TableFile(OrderFile):
         return self._csv(orjson.loads(record), rejection.reason)
 
     def _keyed(self, rows: Iterator[tuple[int, list[str]]], table: Table) -> Iterator[tuple[str, int, bytes]]:
-        """Give each row its order ID. A row without one continues the order above it."""
+        """Give each row its order ID. A row without one continues the order above it, unless it contradicts it."""
+        above = [""] * len(self._header.names)
         key, id_column, products = "", self._layout.id_column, self._layout.product_columns
         for line, cells in rows:
             order_id = cells[id_column]
             if (_TOTAL.fullmatch(order_id) or " " in order_id) and _is_summary(cells, order_id, products):
                 table.warn(f"line {line} has no product and was skipped as a total or footnote")
                 continue
-            key = unescape(order_id) or key
+            if order_id or any(cells[i] and above[i] not in {"", cells[i]} for i in self._layout.order_columns):
+                key, above = unescape(order_id) or f"\n{line}", cells
             yield key, line, orjson.dumps(cells)
 
     def _csv(self, rows: list[list[str]], last_cell: str) -> bytes:

@@ -15,6 +15,12 @@ Cells = Sequence[str]
 
 _ESCAPED = re.compile(r"""'([-+=@0-9].*)|="(.*)"|#?N/A|NULL|NaN|\\N""", re.DOTALL)
 _INTACT_ID = re.compile(r"[\w/:-]{1,64}(?<!00000)")  # a spreadsheet keeps six digits of a long number
+_OTHER_STATUSES = {
+    **dict.fromkeys(("cancelled", "canceled", "storniert"), SkipReason.CANCELLED),
+    **dict.fromkeys(("fulfilled", "shipped", "delivered"), SkipReason.FULFILLED),
+    "refunded": SkipReason.REFUNDED,
+    "*": SkipReason.OTHER_STATUS,
+}
 _MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags"})
 _WINDOWS_1252_COUNTRIES = re.compile(
     "A[DRTU]|B[EOR]|C[AHLOR]|D[EKO]|E[CS]|F[IOR]|G[BT]|I[EST]|L[IU]|M[CX]|N[LOZ]|P[AERTY]|SE|U[SY]|ZA"
@@ -69,7 +75,7 @@ class TableOrder(ExportedOrder):
         return check_id(self._fields["order_id"], self._layout.names[self._layout.id_column])
 
     def internal_id(self) -> str:
-        text = self._fields.get("shop_order_id", "")
+        text = self._fields.get("shop_order_id", "").removesuffix(".0")
         return text if _INTACT_ID.fullmatch(text) else ""
 
     def skip_reasons(self) -> set[SkipReason]:
@@ -246,7 +252,7 @@ def _is_digital(line: Mapping[str, str]) -> bool:
 def _status_rules(mapping: TableMapping, indexes: Mapping[str, int]) -> dict[int, dict[str, SkipReason | None]]:
     """Return the skip reason by column and value. `*` stands for all other values that are not empty."""
     rules: dict[str, dict[str, SkipReason | None]] = {
-        name: {"*": SkipReason.OTHER_STATUS, **dict.fromkeys(map(str.casefold, values))}
+        name: {**_OTHER_STATUSES, **dict.fromkeys(map(str.casefold, values))}
         for name, values in mapping.require.items()
     }
     for reason, columns in mapping.skip.items():

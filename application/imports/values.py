@@ -88,7 +88,7 @@ def check_id(text: str, field: str) -> str:
     """Reject an ID that a spreadsheet has rewritten, because it would name another order or product."""
     if text[:1].isdigit() and (SCIENTIFIC_NOTATION.fullmatch(text) or _FORMATTED_ID.fullmatch(text)):
         advice = "submit the original export, or import that column as text"
-        raise CommandRefused(f"was reformatted as a number by a spreadsheet ({text[:12]}); {advice}", field=field)
+        raise CommandRefused(f"was reformatted as a number by a spreadsheet ({text[-12:]}); {advice}", field=field)
     return text
 
 
@@ -125,8 +125,9 @@ def _local_time(text: str, date_format: str) -> datetime | None:
 
 @lru_cache(maxsize=4096)
 def _local_day(text: str, date_format: str) -> datetime | None:
-    formats = [date_format] if date_format else [*_DATE_FORMATS, *_DATE_FORMATS_WITH_NAMES]
-    days = {_strptime(text, candidate) for candidate in formats} - {None}
+    if day := _strptime(text, date_format):
+        return day
+    days = {_strptime(text, candidate) for candidate in (*_DATE_FORMATS, *_DATE_FORMATS_WITH_NAMES)} - {None}
     return days.pop() if len(days) == 1 else None
 
 

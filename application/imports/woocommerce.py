@@ -40,7 +40,7 @@ class WooCommerceOrder(ExportedOrder):
     def skip_reasons(self) -> set[SkipReason]:
         order = self._order
         order.require("status")
-        reasons = set(_STATUSES.get(order.text("status").removeprefix("wc-"), {SkipReason.OTHER_STATUS}))
+        reasons = set(_STATUSES.get(order.text("status").lower().removeprefix("wc-"), {SkipReason.OTHER_STATUS}))
         if order.array("refunds"):
             reasons.add(SkipReason.PARTIALLY_REFUNDED)
         if order.text("payment_method") == "cod":

@@ -92,12 +92,12 @@ class Table:
         """
         self._warnings, self._warning_count = [], 0
         source = iter(text)
-        lines = map(strip_invisible, source)
+        lines: Iterator[str] = map(strip_invisible, source)
         try:
             header = self._find_header(lines)
-            records = self._records(
-                header, map(_escape_quotes, lines) if literal_quotes and header.delimiter == "\t" else lines
-            )
+            if literal_quotes and header.delimiter == "\t":
+                lines = (_escape_quotes(line, len(header.names)) for line in lines)
+            records = self._records(header, lines)
             yield header, _aligned(header, self._complete(header, records, text) if check_end else records, self._at)
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None
@@ -146,7 +146,8 @@ class Table:
             header = Header(number, delimiter, names, {name: found[0] for name, found in matches.items()}, numeric)
             self._check_titles(header, titles)
             return header
-        raise CommandRefused(f"no header row with the columns {', '.join(required)}{hint}", field=str(self._path))
+        wanted = "all required columns" if hint and len(required) > 8 else f"the columns {', '.join(required)}"
+        raise CommandRefused(f"no header row with {wanted}{hint}", field=str(self._path))
 
     def _match(self, names: Sequence[str]) -> dict[str, list[int]]:
         """Return the positions of the headers that match each column."""
@@ -233,9 +234,9 @@ def _exact_matches(wanted: str, names: Sequence[str], candidates: list[int]) -> 
     return [i for i in candidates if names[i] == wanted] or [i for i in candidates if key(names[i]) == key(wanted)]
 
 
-def _escape_quotes(line: str) -> str:
+def _escape_quotes(line: str, width: int) -> str:
     """Quote the cells of a tab-separated line that only start with a quote, such as `"Dawn" poster`."""
-    if '"' not in line:
+    if '"' not in line or line.count("\t") != width - 1:  # a spreadsheet quoted a tab or a line break
         return line
     cells = map(str.strip, line.split("\t"))
     return "\t".join(c if re.fullmatch('"(?:[^"]|"")*+"|[^"]*', c) else '"' + c.replace('"', '""') + '"' for c in cells)

@@ -46,7 +46,13 @@ class XlsxLines(TextLines):
     def _select(self, sheets: list[Any]) -> Any:  # noqa: ANN401 - openpyxl has no annotations
         visible = [sheet for sheet in sheets if sheet.sheet_state == "visible"]
         if not self._sheet:
-            self.notices = [f"only the first sheet, {visible[0].title!r}, was read"] if len(visible) > 1 else []
+            self.notices = (
+                [
+                    f"only the first sheet, {visible[0].title!r}, was read; for another, move it first or set sheet in a mapping"
+                ]
+                if len(visible) > 1
+                else []
+            )
             return visible[0]
         for sheet in sheets:
             if sheet.title == self._sheet:

@@ -186,6 +186,17 @@ def test_a_row_without_an_id_needs_a_total_or_fill_down(path):
     assert read(path, "fill_down = true" + mapping).totals == {"EUR": 5480}
 
 
+def test_an_order_without_an_id_is_not_merged_into_the_one_above(path):
+    path.write_text(TABLE.replace("1002", ""), encoding="utf-8")
+    report = read(path, MAPPING).report
+    assert (report.accepted, report.first_refused[0].reason) == (1, "order_id is missing")
+
+
+def test_common_statuses_need_no_skip_rule(path):
+    path.write_text(TABLE.replace("paid", "Canceled"), encoding="utf-8")
+    assert read(path, MAPPING.split("[skip]")[0]).report.skipped == {"cancelled": 1, "fulfilled": 1}
+
+
 def test_headers_that_differ_only_in_brackets_are_distinct(path):
     path.write_text(TABLE.replace("City;Country", "City (Shipping);Country;City (Billing)"), encoding="utf-8")
     assert read(path, MAPPING.replace('"City"', '"city (shipping)"')).first_orders[0]["ship_to"]["city"] == "Dresden"
