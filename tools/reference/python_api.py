@@ -8,7 +8,7 @@ from enum import Enum
 from msgspec import Struct
 
 import orderwright
-from orderwright import commands, models, outbox, testing
+from orderwright import commands, imports, models, outbox, testing
 from orderwright.events import Envelope
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
