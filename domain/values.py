@@ -7,7 +7,7 @@ cycles, and a replay holds thousands of them.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -69,6 +69,10 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     digital: bool = False
     line_id: str = ""
 
+    def customs_value(self) -> int:
+        """Return the value of all units before tax. A free line, such as a replacement, is worth its discount."""
+        return max(self.amount - self.tax - max(self.share, 0), 0) or self.discount  # a positive share is tax
+
 
 class Units(Struct, frozen=True, kw_only=True, gc=False):
     """A quantity of one order line."""
@@ -76,6 +80,14 @@ class Units(Struct, frozen=True, kw_only=True, gc=False):
     line: int
     sku: str
     quantity: int
+
+
+def by_line(units: Iterable[Units]) -> Counter[int]:
+    """Sum quantities by line number."""
+    total = Counter[int]()
+    for item in units:
+        total[item.line] += item.quantity
+    return total
 
 
 def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Units, ...]:

@@ -4,7 +4,7 @@ from orderwright.application.api import dead_letters, events, labels, orders, st
 from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands import attention, parcels, payments, shop_changes
+from orderwright.application.commands import attention, claims, parcels, payments, returns, shop_changes
 from orderwright.application.commands import orders as order_commands
 from orderwright.application.commands import stock as stock_commands
 from orderwright.application.commands.command import Command
@@ -37,6 +37,15 @@ _TABLE = (
     _command(payments.ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
     _command(payments.CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
     _command(attention.SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
+    _command(returns.CreateReturn, "/orders/{order_id}/create-return", Scope.ORDERS),
+    _command(returns.ApproveReturn, "/orders/{order_id}/approve-return", Scope.ORDERS),
+    _command(returns.RejectReturn, "/orders/{order_id}/reject-return", Scope.ORDERS),
+    _command(returns.CancelReturn, "/orders/{order_id}/cancel-return", Scope.ORDERS),
+    _command(returns.RequestReturnLabel, "/orders/{order_id}/request-return-label", Scope.ORDERS),
+    _command(returns.ReceiveReturn, "/orders/{order_id}/receive-return", Scope.PAYMENTS),  # can also refund
+    _command(returns.SettleReturn, "/orders/{order_id}/settle-return", Scope.PAYMENTS),
+    _command(claims.ResolveParcel, "/orders/{order_id}/resolve-parcel", Scope.PAYMENTS),
+    _command(claims.ResolveCancelledReplacement, "/orders/{order_id}/resolve-cancelled-replacement", Scope.PAYMENTS),
     _command(parcels.ShipParcel, "/orders/{order_id}/ship", Scope.WAREHOUSE),
     _command(parcels.ReportShortPick, "/orders/{order_id}/report-short-pick", Scope.WAREHOUSE),
     _command(parcels.MarkReadyForPickup, "/orders/{order_id}/mark-ready-for-pickup", Scope.WAREHOUSE),

@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from orderwright.application.api.models import Customer, Order, OrderLine, Parcel
-from orderwright.application.commands.command import by_line
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
@@ -15,7 +14,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.balance import balance
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.manual_responses import MANUAL
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, by_line
 
 TrackingUrl = Callable[[str, str], str]
 """Returns the link for a carrier and a tracking number, or an empty string."""

@@ -3,7 +3,7 @@
 import re
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, ClassVar, TypeVar
@@ -16,6 +16,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView, extend
+from orderwright.domain.process.order_view import order_id_of
 from orderwright.domain.process.steps.context import Changes, Context, require_placed
 from orderwright.domain.values import Units
 
@@ -28,6 +29,15 @@ class CommandContext(Context, frozen=True, kw_only=True):
     actor: str
     key_store: KeyStore | None
     dry_run: bool
+    linked: Mapping[str, OrderView] = {}
+    """The orders that `OrderCommand.linked_orders` named, by ID. An order that does not exist has an empty view."""
+
+    def known_warehouse(self, warehouse: str) -> str:
+        """Return the ID of a configured warehouse. Refuse any other, because no order could use its stock."""
+        known = [item.id for item in self.warehouses]
+        if known and warehouse not in known:
+            raise CommandRefused(f"must be one of {', '.join(known)}, not {warehouse!r}", field="warehouse")
+        return warehouse
 
     def encrypt(self, view: OrderView, note: str) -> Note:
         """Encrypt a note with the customer's key, because it may contain personal data."""
@@ -44,10 +54,10 @@ class Transition:
 
     @classmethod
     def of(cls, before: OrderView, changes: Changes) -> "Transition":
-        """Apply the changes to the order."""
+        """Apply the changes to the order. `events` also includes those of stock and of linked orders."""
         after = before
         for stream, events in changes:
-            if not stream.startswith("stock-"):
+            if order_id_of(stream) == before.order_id:
                 after = extend(after, stream, events)  # type: ignore[arg-type]
         return cls(before, [(stream, event) for stream, events in changes for event in events], after)
 
@@ -64,6 +74,8 @@ class OrderCommand(ABC):
     """Scopes idempotency keys. It is stored, so it must never change."""
     records: ClassVar[tuple[type[Any], ...]]
     """The event types that identify this command. The audit log shows the first of them that was appended."""
+    adds_stock: ClassVar[bool] = False
+    """Whether the command can add units to its `stock_streams`. The handler then replans the backordered orders."""
 
     order_id: str
 
@@ -77,6 +89,10 @@ class OrderCommand(ABC):
 
     def stock_streams(self, _view: OrderView, /) -> set[str]:
         """Return the stock streams that `decide` needs locked."""
+        return set()
+
+    def linked_orders(self, _view: OrderView, /) -> set[str]:
+        """Return the IDs of other orders that `decide` reads, changes or creates in the same transaction."""
         return set()
 
     @abstractmethod
@@ -141,14 +157,6 @@ def check_warehouse(warehouse: str, field: str = "warehouse") -> None:
     """Reject a warehouse ID that cannot be part of a stream name."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.]{0,31}", warehouse):
         raise CommandRefused("must be 1 to 32 letters, digits, dots and underscores", field=field)
-
-
-def by_line(units: Iterable[Units]) -> Counter[int]:
-    """Sum quantities by line number."""
-    total = Counter[int]()
-    for item in units:
-        total[item.line] += item.quantity
-    return total
 
 
 def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:

@@ -2,11 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
 from orderwright.application.commands.command import Transition
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta, Transaction
 from orderwright.domain.errors import VersionConflict
-from orderwright.domain.process import Policy
+from orderwright.domain.process import OrderView, Policy
+from orderwright.domain.process.order_view import order_id_of
 
 
 def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: Mapping[str, int]) -> AppendRequest:
@@ -21,6 +24,19 @@ def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: 
         dropped=sorted(before.desired_runs.keys() - after.desired_runs.keys()),
         due_now=after.expedited(before.desired_runs),
     )
+
+
+def requests_for(
+    change: Transition, linked: Mapping[str, OrderView], policy: Policy, meta: Meta, stock_versions: Mapping[str, int]
+) -> list[AppendRequest]:
+    """Return the request for the command's order, then one per linked order. Append them in one transaction."""
+    own = [(stream, event) for stream, event in change.events if order_id_of(stream) not in linked]
+    requests = [request_for(Transition(change.before, own, change.after), policy, meta, stock_versions)]
+    for order_id, view in sorted(linked.items()):
+        changes = tuple((stream, (event,)) for stream, event in change.events if order_id_of(stream) == order_id)
+        linked_meta = replace(meta, command_id=f"linked:{order_id}:{meta.command_id}", correlation_id=order_id)
+        requests.append(request_for(Transition.of(view, changes), policy, linked_meta, {}))
+    return requests
 
 
 def append(target: EventStore | Transaction, requests: Sequence[AppendRequest]) -> None:

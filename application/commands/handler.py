@@ -20,7 +20,7 @@ from orderwright.application.commands.command import (
     StockCommand,
     Transition,
 )
-from orderwright.application.commands.event_writer import append, request_for
+from orderwright.application.commands.event_writer import append, requests_for
 from orderwright.application.commands.idempotency import command_id, find_earlier
 from orderwright.application.commands.result import (
     CommandResult,
@@ -32,9 +32,10 @@ from orderwright.application.commands.result import (
     TooLate,
 )
 from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.commands.stock_additions import Booking, StockAddition
+from orderwright.application.commands.stock_additions import Booking, StockAddition, at_other_warehouses
 from orderwright.application.commands.stock_losses import StockLoss
 from orderwright.application.engine.batch_processor import TransactionalStore
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
@@ -47,7 +48,8 @@ from orderwright.domain.errors import CommandRefused, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere, require_placed
+from orderwright.domain.process.warehouse_selection import Warehouse
 
 MAX_ATTEMPTS = 10
 
@@ -107,10 +109,18 @@ class CommandHandler:
         self, command: OrderCommand, key: str, meta: Meta, expect: Effect | None, *, dry_run: bool
     ) -> CommandResult:
         view, history = self._load(encode_id(command.order_id))
+        earlier = find_earlier(command, key, history)
+        linked = sorted(command.linked_orders(earlier.before if earlier else view))
         context = CommandContext(
-            now=self.now(), policy=self.policy, actor=meta.actor, key_store=self.key_store, dry_run=dry_run
+            now=self.now(),
+            policy=self.policy,
+            actor=meta.actor,
+            key_store=self.key_store,
+            dry_run=dry_run,
+            warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
+            linked={other.order_id: other for other in read_views(self.store, linked)} if linked else {},
         )
-        if earlier := find_earlier(command, key, history):
+        if earlier:
             if not command.matches(earlier, context):
                 raise KeyConflict(
                     f"{key!r} was already used for a different {command.operation} request "
@@ -126,8 +136,8 @@ class CommandHandler:
         except TooLate as refusal:
             return CommandResult(status=Status.TOO_LATE, refusal=refusal)
         except CommandRefused:
-            # The stock is read after the order, so a concurrent change to both can cause a false refusal.
-            if command.stock_streams(view):
+            # Stock and linked orders are read after the order, so a concurrent change can cause a false refusal.
+            if linked or command.stock_streams(view):
                 self._require_unchanged(view)
             raise
 
@@ -139,23 +149,28 @@ class CommandHandler:
         self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta, expect: Effect | None
     ) -> CommandResult:
         target: TransactionalStore | Transaction = self.store
+        own = sorted(command.stock_streams(view))
+        others = {stream: at_other_warehouses(stream, self.warehouses) for stream in own if command.adds_stock}
+        streams, orders = sorted(set(own).union(*others.values())), [view.order_id, *context.linked]
         with ExitStack() as stack:
-            if streams := sorted(command.stock_streams(view)):
+            if streams or context.linked:
                 cache = self._read_stock(streams, dry_run=context.dry_run)
                 target = transaction = stack.enter_context(self.store.transaction())
-                context = structs.replace(context, stock=cache.locked_book(transaction, streams, [view.order_id]))
+                context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
-            result = _order_result(command, change)
+            waiting = _waiting_orders(context.stock, others) if others else []
+            result = _order_result(command, change, waiting)
             _require_effect(result.effect, expect)
             if context.dry_run or not change.events:
                 return result
             audit = next((kind.__name__ for kind in command.records if change.find(kind)), result.events[0])
             meta = structs.replace(meta, correlation_id=view.order_id, audit=audit)
-            request = request_for(change, self.policy, meta, versions)
+            requests = requests_for(change, context.linked, self.policy, meta, versions)
+            requests[0] = structs.replace(requests[0], due_now=list(dict.fromkeys([*requests[0].due_now, *waiting])))
             reach("before_command")
-            append(target, [request])
-        self._wake_workers([request])
+            append(target, requests)
+        self._wake_workers(requests)
         return result
 
     def _on_stock(
@@ -233,10 +248,17 @@ def _stock_result(booking: Booking) -> CommandResult:
     return CommandResult(status=Status.APPLIED, effect=effect, events=_names(events))
 
 
-def _order_result(command: OrderCommand, change: Transition) -> CommandResult:
+def _waiting_orders(book: StockBook, other_warehouses: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the backordered orders that can use the units which a command added to these stock streams."""
+    elsewhere = [o for stream, others in other_warehouses.items() for o in backordered_elsewhere(book, stream, others)]
+    return list(dict.fromkeys([*book.newly_fillable_orders(0), *elsewhere]))
+
+
+def _order_result(command: OrderCommand, change: Transition, replanned: Sequence[str]) -> CommandResult:
     status, effect = command.status(change), Effect()
     if status is Status.APPLIED:
-        effect = replace(command.effect(change), stock=_stock_changes(change.events))
+        other_orders = tuple(sorted(map(decode_id, replanned)))
+        effect = replace(command.effect(change), stock=_stock_changes(change.events), other_orders=other_orders)
     return CommandResult(status=status, effect=effect, events=_names(change.events), awaited=_awaited(change.after))
 
 

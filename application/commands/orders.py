@@ -7,7 +7,7 @@ from datetime import datetime
 import msgspec
 
 from orderwright.application.commands import money_effects
-from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of
 from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
@@ -19,7 +19,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView, non_gateway_refunds
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
-from orderwright.domain.values import Address, Money
+from orderwright.domain.values import Address, Money, by_line
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -181,17 +181,11 @@ class ChangeAddress(OrderCommand):
         return {"address": parse_ship_to(msgspec.json.encode(self.address)), "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        key_store = _key_store(context)
-        person = key_store.decrypt_person(require_placed(view).person)
+        person = with_address(view, self.address, context)
         if person is None:
-            raise CommandRefused(
-                "the personal data of this order were erased (GDPR erasure), so its address cannot be changed"
-            )
-        if person.ship_to == self.address:
             return ()
-        moved = msgspec.structs.replace(person, ship_to=self.address)
         change = orders.ChangeShippingAddress(
-            person=wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store),
+            person=person,
             country=self.address.country,
             by=context.actor,
             at=context.now,
@@ -203,6 +197,20 @@ class ChangeAddress(OrderCommand):
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         person = _key_store(context).decrypt_person(require_placed(earlier.after).person)
         return person is None or person.ship_to == self.address
+
+
+def with_address(view: OrderView, address: Address, context: CommandContext) -> Sealed | None:
+    """Return the order's personal data with another shipping address, or None if the address is the same."""
+    key_store = _key_store(context)
+    person = key_store.decrypt_person(require_placed(view).person)
+    if person is None:
+        raise CommandRefused(
+            "the personal data of this order were erased (GDPR erasure), so its address cannot be changed"
+        )
+    if person.ship_to == address:
+        return None
+    moved = msgspec.structs.replace(person, ship_to=address)
+    return wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store)
 
 
 def _key_store(context: CommandContext) -> KeyStore:

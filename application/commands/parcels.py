@@ -7,7 +7,7 @@ from datetime import timedelta
 from enum import StrEnum
 
 from orderwright.application.commands import money_effects
-from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
 from orderwright.application.ports.store import RecordedEvent
@@ -19,6 +19,7 @@ from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipp
 from orderwright.domain.process.steps import picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_order, parcel_stock
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
+from orderwright.domain.values import by_line
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 ._/-]{0,62}[A-Za-z0-9])?", re.ASCII)
 PICKUP_PERIOD = timedelta(days=14)
@@ -248,7 +249,7 @@ class RecordDelivery(OrderCommand):
         if recorded and recorded != self.outcome.value:
             raise CommandRefused(
                 f"parcel {self.parcel} is already recorded as {recorded}, which cannot be changed; "
-                "use `payments refund` to refund it and `stock receive` to book returned goods"
+                "use `parcels reship` or `parcels refund`, and `returns receive` for goods that come back"
             )
         if self.outcome is DeliveryOutcome.DELIVERED:
             return on_fulfillment(view, self.parcel, fulfillments.RecordDelivered(at=context.now))

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
 from orderwright.application.submission import parse_note, parse_token
@@ -18,7 +18,7 @@ from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.payment_sync import is_explained
 from orderwright.domain.process.steps import refunds, unpaid_parcels
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, by_line
 
 
 class Collection(StrEnum):

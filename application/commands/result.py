@@ -48,7 +48,7 @@ class Effect:
     """What a command changes. Workers make the gateway calls afterwards."""
 
     units: tuple[Units, ...] = ()
-    """The units cancelled, refunded, shipped or reported missing."""
+    """The units cancelled, refunded, shipped, returned or reported missing."""
     refunded: Money | None = None
     refund_condition: str = ""
     """What the refund waits for, in words. Empty if it is sent at once."""
@@ -77,6 +77,9 @@ class Effect:
     """The orders that are replanned because they gain or lose stock."""
     parcel: int | None = None
     refund_number: int | None = None
+    return_number: int | None = None
+    replacement_id: str | None = None
+    """The ID of the linked order that an exchange or a reshipment creates."""
     unbilled: bool = False
     """The parcel shipped after it was cancelled, so the customer is not charged for it."""
 
@@ -100,6 +103,8 @@ class Effect:
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
         parts += [text.format(format_money(amount)) for text, amount in amounts.items() if amount]
+        if self.replacement_id:
+            parts.append(f"create order {self.replacement_id} free of charge")
         for change in self.stock[:SUMMARY_LINES]:
             verb = "add" if change.quantity > 0 else "write off"
             parts.append(f"{verb} {abs(change.quantity)} x {change.sku} at {change.warehouse}")

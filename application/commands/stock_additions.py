@@ -35,7 +35,7 @@ class StockAddition:
 
     def book(self, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append one request per SKU, each with its own command ID. Any error, even from `check`, rolls all back."""
-        streams = {name for stream in self.changes for name in (stream, *self._other_warehouses(stream))}
+        streams = {name for stream in self.changes for name in (stream, *at_other_warehouses(stream, self.warehouses))}
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
         cache.read(streams)
         if dry_run:
@@ -63,12 +63,14 @@ class StockAddition:
                 # A scan must not postpone an order that earlier scans already cover, or it could wait forever.
                 covered = book[stream].available() if self.delay else 0
                 book.apply(stream, events)
-                elsewhere += backordered_elsewhere(book, stream, self._other_warehouses(stream), covered)
+                elsewhere += backordered_elsewhere(book, stream, at_other_warehouses(stream, self.warehouses), covered)
         orders = list(dict.fromkeys([*book.newly_fillable_orders(mark), *elsewhere]))
         if orders and not self.delay:
             requests[-1] = replace(requests[-1], due_now=orders)
         return Booking(requests, orders)
 
-    def _other_warehouses(self, stream: str) -> list[str]:
-        sku = stream.partition("+")[2]
-        return [other for warehouse in self.warehouses if (other := stock_stream(warehouse, sku)) != stream]
+
+def at_other_warehouses(stream: str, warehouses: Sequence[str]) -> list[str]:
+    """Return the stock streams of the same SKU at the other warehouses."""
+    sku = stream.partition("+")[2]
+    return [other for warehouse in warehouses if (other := stock_stream(warehouse, sku)) != stream]

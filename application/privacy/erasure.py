@@ -1,6 +1,6 @@
 """GDPR erasure by crypto-shredding: destroy a customer's keys, which makes their encrypted data unreadable.
 
-The erasure is refused if the customer has open orders or is owed money. If it is interrupted, an operator can safely
+The erasure is refused if the customer has open orders or returns, or is owed money. If it is interrupted, an operator can safely
 run it again.
 """
 
@@ -19,6 +19,7 @@ from orderwright.application.privacy.erasure_log import ErasureLog
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention import money_owed
+from orderwright.domain.process.returns.eligibility import cancelled_replacement_units
 
 MAX_LISTED = 5
 
@@ -139,3 +140,7 @@ def _blockers(orders: Sequence[CustomerOrder], store: EventReader) -> Iterator[s
             yield from (f"{name}: {item.problem} (once paid: {item.command})" for item in owed)
         elif any(share.is_owed() for refund in view.payment.refunds.values() for share in refund.shares.values()):
             yield f"{name} has a refund in progress"
+        elif any(item.is_open() or item.label_call() for item in view.returns.by_number.values()):
+            yield f"{name} has an open return"
+        elif cancelled_replacement_units(view):
+            yield f"{name} is a cancelled replacement that is not resolved"

@@ -12,8 +12,6 @@ import msgspec
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.errors import Poison
 
-ORDER_CATEGORIES = frozenset({"order", "payment", "fulfillment", "process"})
-
 
 class EventEnvelope(msgspec.Struct, frozen=True, gc=False):
     """An event with its position and parsed stream name.

@@ -30,6 +30,8 @@ CHECKS: Mapping[Kind, KindCheck] = {
     Kind.UNDELIVERED: KindCheck("undelivered parcels"),
     Kind.VOIDED_LABEL: KindCheck("voided labels"),
     Kind.SHOP_CHANGE: KindCheck("shop changes"),
+    Kind.RETURN: KindCheck("returns"),
+    Kind.RETURN_LABEL: KindCheck("return labels"),
     Kind.HOLD: KindCheck("holds"),
     Kind.FAILED_EMAIL: KindCheck("failed email"),
 }

@@ -8,6 +8,7 @@ from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.projections.read_models import Decision, ReadModels
 from orderwright.application.settings.editor import SettingsEditor, format_differences
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.order_view import order_id_of
 
 SETTINGS_LIMIT = 50
 
@@ -55,7 +56,7 @@ class AuditLogQuery:
 
 
 def _subject(stream: str) -> tuple[str, str]:
+    if order_id := order_id_of(stream):
+        return "order", decode_id(order_id)
     kind, _, name = stream.partition("-")
-    if kind == "fulfillment":
-        name = name.rpartition("+")[0]
-    return ("order" if kind in {"payment", "process", "fulfillment"} else kind), decode_id(name)
+    return kind, decode_id(name)

@@ -6,10 +6,12 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.shipping_labels import LabelFiles
 from orderwright.application.ports.store import EventReader
+from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.order_view import fulfillment_id
 from orderwright.domain.process.steps.picking import require_parcel
+from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.shipping import LabelDocument
 
 
@@ -39,6 +41,17 @@ class LabelDocuments:
             if applies:
                 raise CommandRefused(f"parcel {number} has no label to print: {reason}")
         return self.by_key(f"{fulfillment_id(stored_id, number)}:label:{parcel.labels}")
+
+    def of_return(self, order_id: str, number: int) -> LabelDocument:
+        """Return the label of a return, given the shop's order ID."""
+        stored_id = encode_id(order_id)
+        item = view_of(stored_id, order_events(self.store, stored_id)).returns.require(number)
+        if item.status is ReturnStatus.CANCELLED:
+            raise CommandRefused(f"return {number} was cancelled, so its label must not be used")
+        if item.label.purchased is None:
+            reason = "it was not bought yet" if item.label.requested else "none was ordered"
+            raise CommandRefused(f"return {number} has no label to print: {item.label.error or reason}")
+        return self.by_key(item.label.purchased.key)
 
     def by_key(self, key: str) -> LabelDocument:
         """Return the label that was bought with this idempotency key."""

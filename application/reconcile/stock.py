@@ -1,30 +1,32 @@
-"""Check that reserved stock matches what orders need, and that recorded stock levels match a physical count."""
+"""Check the stock records against orders, returns and a physical count."""
 
 from collections.abc import Iterator, Mapping
 
 from orderwright.application.ports.store import EventReader
 from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
 from orderwright.domain.reconciliation.ledgers import Difference, StockReconciler
+from orderwright.domain.reconciliation.returns import ReturnReconciler
 
 
 def reconcile_stock(
     store: EventReader, counted: Mapping[str, int] | None = None, *, on_progress: Progress = lambda _done, _total: None
 ) -> Iterator[Difference]:
-    """Yield all stock differences. `counted` maps stock streams to counted units on hand.
+    """Yield all differences of stock and returns. `counted` maps stock streams to counted units on hand.
 
     A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
     """
-    ledger, first = StockReconciler(), store.low_water_mark()
-    _read_into(ledger, store, 0, first, on_progress)
-    candidates = {hash(difference) for difference in ledger.differences(counted)}
-    if candidates:
-        _read_into(ledger, store, first, store.low_water_mark(), on_progress)
-        yield from (difference for difference in ledger.differences(counted) if hash(difference) in candidates)
+    ledger, returns, first = StockReconciler(), ReturnReconciler(), store.low_water_mark()
 
+    def differences_after_reading(after: int, up_to: int) -> Iterator[Difference]:
+        for number, (stream, event) in enumerate(iter_events(store, up_to, None, on_progress, after=after), 1):
+            ledger.read(stream, event)
+            returns.read(stream, event)
+            if number % PAGE == 0:
+                ledger.flush()
+        yield from ledger.differences(counted)
+        yield from returns.differences()
 
-def _read_into(ledger: StockReconciler, store: EventReader, after: int, up_to: int, on_progress: Progress) -> None:
-    for number, (stream, event) in enumerate(iter_events(store, up_to, None, on_progress, after=after), 1):
-        ledger.read(stream, event)
-        if number % PAGE == 0:
-            ledger.flush()
-    ledger.flush()
+    if candidates := set(map(hash, differences_after_reading(0, first))):
+        yield from (
+            item for item in differences_after_reading(first, store.low_water_mark()) if hash(item) in candidates
+        )

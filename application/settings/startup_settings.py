@@ -389,6 +389,9 @@ class Settings(BaseModel):
     consolidation_window_s: Annotated[float, Field(ge=0, le=86_400)] = Field(
         0.0, description="how long a backordered order waits for more goods after a single SKU is received for it"
     )
+    return_window_days: int = Field(
+        30, ge=0, le=36_500, description="days after delivery in which goods can be returned"
+    )
     assume_delivered_after_s: Seconds = Field(
         14 * 86_400.0,
         description="time after which a parcel sent with an untracked carrier is assumed delivered",

@@ -87,6 +87,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     followed: bool = True
     is_numbered: bool = True
     delivered: bool = False
+    delivered_at: datetime | None = None
     undelivered: Fate | None = None
     stood_down: bool = False
     spare: str = ""
@@ -190,7 +191,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case HandedOver(at=at):
             return replace(fulfillment, open=None, handed_over=True, left_at=at, picking=False)
         case Delivered():
-            return replace(fulfillment, delivered=True)
+            return replace(fulfillment, delivered=True, delivered_at=event.at)
         case Undelivered(fate=fate):
             return replace(fulfillment, undelivered=fate)
         case StoodDown():

@@ -23,7 +23,7 @@ from orderwright.domain.order.events import (
     OrderEvent,
 )
 from orderwright.domain.order.state import Order, assigned_units
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.values import Units, by_line, subtract_units
 
 TOO_LATE = "everything was handed over to the carrier"
 
@@ -53,7 +53,7 @@ def _select_units(
             stood_down.append(assignment.fulfillment_id)
         elif kept != assignment.units:
             reduced.append(replace(assignment, units=kept))
-    limits = _by_line(still_to_plan)
+    limits = by_line(still_to_plan)
     return _Selection(
         units=subtract_units(requested, remaining),
         stood_down=tuple(stood_down),
@@ -95,7 +95,7 @@ def _request_for_lines(command: RequestCancellation, order: Order) -> Sequence[O
     if order.cancelling and order.is_ending():
         return []
     remaining = open_units(order, command.handed_over)
-    cancellable, requested = _by_line(remaining), _by_line((*order.cancelling_units, *command.units))
+    cancellable, requested = by_line(remaining), by_line((*order.cancelling_units, *command.units))
     for line, quantity in sorted(requested.items()):
         if quantity > cancellable[line]:
             raise CommandRefused(_quantity_error(order, line, cancellable[line]), field="line")
@@ -112,13 +112,6 @@ def _quantity_error(order: Order, line: int, cancellable: int) -> str:
     if line not in lines:
         return f"there is no line {line}; the order has lines {min(lines)} to {max(lines)}"
     return f"line {line} has {cancellable} cancellable unit(s); any others are already cancelled or shipped"
-
-
-def _by_line(units: Sequence[Units]) -> Counter[int]:
-    total: Counter[int] = Counter()
-    for item in units:
-        total[item.line] += item.quantity
-    return total
 
 
 def _is_cancelled(order: Order) -> bool:

@@ -278,6 +278,17 @@ class Payment(Struct, frozen=True, kw_only=True):
                 left -= part
         return replaced
 
+    def _replaced_by_payment(self) -> Counter[str]:
+        totals = Counter[str]()
+        for currency in {refund.amount.currency for refund in self.external_refunds.values()}:
+            replaced = self.replaced_refunds(currency)
+            for number, key, share in self.shares():
+                if share.state in {"refused", "bounced", "elsewhere"}:
+                    part = min(replaced[number], share.amount.amount)
+                    replaced[number] -= part
+                    totals[self.receipts[key].authorization] += part
+        return totals
+
     def _external_refunds_by_payment(self) -> Counter[str]:
         totals = Counter[str]()
         for refund in self.external_refunds.values():
@@ -315,6 +326,8 @@ class Payment(Struct, frozen=True, kw_only=True):
     def refundable_by_capture(self, currency: str = "") -> dict[str, int]:
         """Return what each capture can still refund. External refunds use up a prepayment's remainder first."""
         refunded = self._external_refunds_by_payment() - Counter({self.reference or "": self.prepaid_remainder()})
+        if refunded:
+            refunded -= self._replaced_by_payment()  # `refundable` already deducts the refunds that they replaced
         refundable = {}
         for key, captured in {**self.captured, **self.external_captures}.items():
             if currency in {"", captured.currency}:

@@ -9,21 +9,22 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.event_summary_formatting import format_time, format_units
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import non_gateway_refunds
 from orderwright.domain.process.balance import balance
-from orderwright.domain.process.capture_amounts import parcel_value, units_by_line
+from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
+from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.refunds import refunded_units
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
+from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Money
 
 
@@ -38,6 +39,8 @@ class Kind(StrEnum):
     UNDELIVERED = "undelivered"
     VOIDED_LABEL = "voided_label"
     SHOP_CHANGE = "shop_change"
+    RETURN = "return"
+    RETURN_LABEL = "return_label"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     DEAD_LETTER = "dead_letter"
@@ -72,6 +75,7 @@ _DISMISSIBLE = {
     Kind.DISPUTE,
     Kind.UNDELIVERED,
     Kind.SHOP_CHANGE,
+    Kind.RETURN_LABEL,
     Kind.HOLD,
     Kind.FAILED_EMAIL,
 }
@@ -108,6 +112,8 @@ def order_items(view: OrderView) -> list[Item]:
         _undelivered,
         _voided_labels,
         _shop_changes,
+        _returns,
+        _cancelled_replacement,
         _holds,
         _failed_emails,
     )
@@ -257,42 +263,78 @@ def _disputes(view: OrderView) -> Iterator[Item]:
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:
-    """Yield lost and returned parcels until refunds cover their goods, by line or by amount."""
+    """Yield lost and returned parcels until claims or refunds cover their goods, by line or by amount."""
     parcels = {
         n: parcel for n, parcel in sorted(view.fulfillments.items()) if parcel.undelivered and parcel.handed_over
     }
     if not parcels:
         return
     lines = {line.number: line for line in require_placed(view).lines}
-    refunded, credit = refunded_units(view), _refunded_without_lines(view)
+    refunded = earlier_refunds.refunded_by_line(view)
+    credit = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
     for number, parcel in parcels.items():
-        units = units_by_line(parcel) - refunded
-        refunded -= units_by_line(parcel)
+        unresolved = eligibility.claimable_units(view, number)
+        units = unresolved - refunded
+        refunded -= unresolved
         value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
         if not units or (credit and credit >= value):
             credit -= value
             continue
         options = " ".join(f"--line {line}:{quantity}" for line, quantity in sorted(units.items()))
+        refund = _command(view, "payments refund", f"{options} --reason {parcel.undelivered}")
         yield Item(
             kind=Kind.UNDELIVERED,
             key=f"parcel-{number}",
             tag=f"parcel {number} {parcel.undelivered}",
             problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
-            action="Refund it, or send a replacement order and dismiss this item.",
-            command=_command(view, "payments refund", f"{options} --reason {parcel.undelivered}"),
+            action="Reship it (orderwright parcels reship) or refund it.",
+            command=_command(view, "parcels refund", f"--parcel {number}") if view.returns.link else refund,
             amount=_money(view, value),
         )
 
 
-def _refunded_without_lines(view: OrderView) -> int:
-    """Return the money that went back to the customer and is not attributed to lines or shipping."""
-    gateway = [
-        refund.amount()
-        for refund in view.payment.refunds.values()
-        if not (refund.units or refund.shipping or refund.automatic)
-    ]
-    outside = [refund.amount.amount for refund in view.process.outside_refunds if not (refund.units or refund.shipping)]
-    return sum(gateway) + sum(outside) + balance(view).shortfall
+def _returns(view: OrderView) -> Iterator[Item]:
+    for number, item in view.returns.by_number.items():
+        if item.label.error and item.outstanding():
+            yield Item(
+                kind=Kind.RETURN_LABEL,
+                key=f"return-{number}-label-{item.label.calls}",
+                tag=f"return {number} has no label",
+                problem=f"The carrier rejected the label for return {number} ({item.label.error})",
+                action="Fix the cause and order it again, or send the customer another label and dismiss this item.",
+                command=_command(view, "returns buy-label", str(number)),
+            )
+        if item.status is ReturnStatus.REQUESTED:
+            yield Item(
+                kind=Kind.RETURN,
+                key=f"return-{number}-requested",
+                tag=f"return {number} requested",
+                problem=f"Return {number} ({format_units(item.opened.units)}) awaits a decision",
+                action="Approve or reject it.",
+                command=_command(view, "returns approve", str(number)),
+            )
+        elif item.status is ReturnStatus.RECEIVED:
+            arrived = f"{item.received().total()} of {item.reserved().total()} unit(s)"
+            yield Item(
+                kind=Kind.RETURN,
+                key=f"return-{number}-received",
+                tag=f"return {number} not settled",
+                problem=f"Return {number} is not settled, and {arrived} have arrived",
+                action="Refund or exchange the units once you expect no more.",
+                command=_command(view, "returns settle", f"{number} --refund"),
+            )
+
+
+def _cancelled_replacement(view: OrderView) -> Iterator[Item]:
+    if owed := eligibility.cancelled_replacement_units(view):
+        yield Item(
+            kind=Kind.RETURN,
+            key="replacement-cancelled",
+            tag="replacement cancelled",
+            problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
+            action="Refund the original payment, send another replacement, or record that nothing is owed.",
+            command=_command(view, "returns resolve-cancelled", "--refund"),
+        )
 
 
 def _voided_labels(view: OrderView) -> Iterator[Item]:

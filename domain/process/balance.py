@@ -52,8 +52,19 @@ def balance(view: OrderView) -> Balance:
         kept=kept,
         shipped=shipped.amount,
         overpaid=max(0, kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))),
-        shortfall=max(0, min(unapproved - payment.returned_credit(currency) + lost, shipped.amount - kept)),
+        shortfall=max(0, min(unexplained_external_refunds(view, currency), shipped.amount - kept)),
     )
+
+
+def unexplained_external_refunds(view: OrderView, currency: str) -> int:
+    """Return the external refunds and lost disputes, less those with a known purpose.
+
+    The known purposes are to return a rejected payment, to pay a refund that had failed, and to pay for a return.
+    """
+    payment = view.payment
+    explained = payment.returned_credit(currency) + payment.replaced_refunds(currency).total()
+    explained += sum(credit.deducted_external for credit in view.returns.credits if credit.amount.currency == currency)
+    return max(0, payment.refunded_externally(currency) + payment.taken_back(currency) - explained)
 
 
 def _prepaid_total(payment: Payment) -> int:
@@ -73,10 +84,17 @@ def refund_limit(view: OrderView) -> int:
     return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
 
 
+def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
+    """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
+    # An operator may have recorded an external capture as "paid elsewhere".
+    credit = max(0, credit - sum(amount.amount for amount in view.payment.settled.values()))
+    return prepaid + credit - repaid(view) - unexplained_external_refunds(view, value_paid(view).currency)
+
+
 def refunds_due(view: OrderView) -> Iterator[Money]:
     """Yield the automatic refunds due once nothing is left to ship: money for cancelled goods or in a wrong currency.
 
-    External refunds and lost disputes count toward it. Any other overpayment may be intended, so an operator decides.
+    Unexplained external refunds count toward it. Any other overpayment may be intended, so an operator decides.
     """
     payment, placed = view.payment, view.order.placed
     unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
@@ -84,15 +102,11 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
         return
     for currency in sorted({placed.total.currency, *(c.currency for c in payment.external_captures.values())}):
         if currency == placed.total.currency:
-            # An operator may have recorded an external capture as "paid elsewhere".
-            credit = unused_credit(view) - sum(amount.amount for amount in payment.settled.values())
-            due = (
-                (unshipped.amount if unshipped else 0) + (max(0, credit) if view.order.cancelled else 0) - repaid(view)
-            )
-            due += payment.returned_credit(currency)  # already deducted from the credit
+            credit = unused_credit(view) if view.order.cancelled else 0
+            due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit)
         else:
-            due = payment.captured_externally(currency)
-        due -= payment.refunded_externally(currency) + payment.taken_back(currency)
+            due = payment.captured_externally(currency) - payment.returned_credit(currency)
+            due -= unexplained_external_refunds(view, currency)
         due -= sum(
             share.amount.amount
             for number, _, share in payment.shares()

@@ -30,6 +30,7 @@ class Step(StrEnum):
     VOID = "void"
     REFUND = "refund"
     REFUND_LABEL = "refund_label"
+    RETURN_LABEL = "return_label"
     SYNC = "sync"
     EXPIRE = "expire"
     CLOSE = "close"

@@ -1,4 +1,4 @@
-"""The combined state of an order, its payment, parcels and steps, and the names of their event streams."""
+"""The combined state of an order, its payment, parcels, returns and steps, and the names of their event streams."""
 
 from collections.abc import Mapping, Sequence
 from typing import assert_never
@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
+from orderwright.domain import returns
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
@@ -28,8 +29,13 @@ from orderwright.domain.process.events import (
     StepSucceeded,
 )
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.returns import Returns
 
-OrderStreamEvent = orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | ProcessEvent
+OrderStreamEvent = (
+    orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | returns.ReturnEvent | ProcessEvent
+)
+ORDER_CATEGORIES = frozenset({"order", "payment", "fulfillment", "returns", "process"})
+"""The prefixes of an order's stream names. The database function `events_of_orders` must read all of them."""
 LocalRunKey = tuple[Step, int, int]
 
 
@@ -57,8 +63,13 @@ class OrderView(Struct, frozen=True, kw_only=True):
     order: Order = orders.DECIDER.initial
     payment: Payment = payments.DECIDER.initial
     process: Process = Process()
+    returns: Returns = Returns()
     fulfillments: Mapping[int, Fulfillment] = field(default_factory=dict)
     versions: Mapping[str, int] = field(default_factory=dict)
+
+    def paid_order_id(self) -> str:
+        """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""
+        return self.returns.link.paid_order_id if self.returns.link else self.order_id
 
     def has_unshipped_goods(self) -> bool:
         """Return whether any unit is neither shipped nor cancelled."""
@@ -84,6 +95,17 @@ def payment_stream(order_id: str) -> str:
 def process_stream(order_id: str) -> str:
     """Return the name of the order's process stream."""
     return f"process-{order_id}"
+
+
+def returns_stream(order_id: str) -> str:
+    """Return the name of the stream of all the order's returns."""
+    return f"returns-{order_id}"
+
+
+def order_id_of(stream: str) -> str | None:
+    """Return the ID of the order that a stream belongs to, or None for other streams, such as stock."""
+    category, _, name = stream.partition("-")
+    return name.partition("+")[0] if category in ORDER_CATEGORIES else None
 
 
 def fulfillment_id(order_id: str, number: int) -> str:
@@ -121,7 +143,11 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
             number = int(entity_id.rpartition("+")[2])
             before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
             after = fulfillments.DECIDER.fold(events, before)  # type: ignore[arg-type]
+            if after.handed_over:  # no return can exist earlier, so earlier appends skip this version check
+                versions.setdefault(returns_stream(view.order_id), 0)
             return replace(view, fulfillments={**view.fulfillments, number: after}, versions=versions)
+        case "returns":
+            return replace(view, returns=returns.DECIDER.fold(events, view.returns), versions=versions)  # type: ignore[arg-type]
         case _:
             raise ValueError(f"{stream} is not a stream of an order")
 

@@ -5,7 +5,7 @@ Amounts are in minor units. A `value` is a running total of the order's goods, a
 
 from dataclasses import dataclass
 
-from orderwright.domain.process.balance import balance, repaid
+from orderwright.domain.process.balance import balance, cancellation_refund, unexplained_external_refunds
 from orderwright.domain.process.capture_amounts import unused_credit, value_handed_over, value_paid
 from orderwright.domain.process.order_view import OrderView
 
@@ -45,15 +45,9 @@ def to_refund(view: OrderView, value: int) -> int:
     """Return what `balance.refunds_due` will yield in the order's currency if only goods worth `value` remain."""
     payment, credit = view.payment, unused_credit(view) - (value - value_paid(view).amount)
     prepaid = max(0, payment.prepaid_remainder() + min(0, credit))
-    credit = max(0, credit - sum(amount.amount for amount in payment.settled.values()))
-    return max(0, min(prepaid + credit - repaid(view) - _taken_back(view), balance(view).kept))
+    return max(0, min(cancellation_refund(view, prepaid, credit), balance(view).kept))
 
 
 def _shortfall(view: OrderView, value: int) -> int:
-    replaced = view.payment.replaced_refunds(value_paid(view).currency).total()
-    return max(0, min(_taken_back(view) - replaced, value - to_charge(view, value) - balance(view).kept))
-
-
-def _taken_back(view: OrderView) -> int:
-    payment, currency = view.payment, value_paid(view).currency
-    return payment.refunded_externally(currency) - payment.returned_credit(currency) + payment.taken_back(currency)
+    taken_back = unexplained_external_refunds(view, value_paid(view).currency)
+    return max(0, min(taken_back, value - to_charge(view, value) - balance(view).kept))

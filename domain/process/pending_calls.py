@@ -15,6 +15,9 @@ def awaited(view: OrderView) -> tuple[str, ...]:
 
 def is_open(view: OrderView, key: RunKey) -> bool:
     """Return whether this run has started an external call whose result is not recorded."""
+    if key.step is Step.RETURN_LABEL:
+        item = view.returns.by_number.get(key.part)
+        return item is not None and item.label.open is not None and key.ordinal == item.label.calls
     if operation := view.payment.open:
         open_run = RunKey(
             view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal

@@ -28,6 +28,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `letters`: the optional customer emails enabled for new orders.
     - `pick_within`: the time a warehouse has to ship a parcel.
     - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
+    - `return_window`: how long after its delivery a parcel's goods can be returned.
     - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
     - `sync_payments`: the gateway can report a payment's current state.
     """
@@ -48,6 +49,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     letters: tuple[OptionalEmail, ...] = ()
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
+    return_window: timedelta = timedelta(days=30)
     paid_before: tuple[str, ...] = ()
     sync_payments: bool = False
 

@@ -67,6 +67,8 @@ def desired_runs(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
             *_close_runs(view, policy),
         )
     )
+    if view.returns.by_number:
+        runs = runs.union(_return_label_runs(view))
     payment = view.payment
     if payment.needs_sync():
         sync = _run(view, Step.SYNC, 0, sync_ordinal(view))
@@ -376,6 +378,12 @@ def _follow_up_runs(view: OrderView, number: int, parcel: Fulfillment) -> Iterat
         yield _run(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.under_way():
         yield _run(view, Step.DELIVER, number)
+
+
+def _return_label_runs(view: OrderView) -> Iterator[DesiredRun]:
+    for number, item in view.returns.by_number.items():
+        if ordinal := item.label_call():
+            yield _run(view, Step.RETURN_LABEL, number, ordinal)
 
 
 def _notification_runs(view: OrderView) -> Iterator[DesiredRun]:

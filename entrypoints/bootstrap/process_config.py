@@ -125,6 +125,7 @@ def policy(settings: Settings) -> Policy:
         letters=settings.optional_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
         pick_within=timedelta(seconds=settings.pick_within_s),
+        return_window=timedelta(days=settings.return_window_days),
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
         sync_payments=settings.sync_payments or settings.payment_service == "stripe",
         paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),

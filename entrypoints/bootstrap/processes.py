@@ -46,6 +46,8 @@ def step_worker(
     steps, inbox = set(steps), None
     if Step.AUTHORIZE in steps:  # step lists written for earlier releases do not name `sync`
         steps.add(Step.SYNC)
+    if Step.LABEL in steps:  # nor do they name `return_label`
+        steps.add(Step.RETURN_LABEL)
     if gateways is None and runtime.settings.payment_service == "stripe" and Step.SYNC in steps:
         from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_processor
 

@@ -20,12 +20,14 @@ if TYPE_CHECKING:
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
     from orderwright.application.queries.jobs import JobQuery
+    from orderwright.application.queries.label_documents import LabelDocuments
     from orderwright.application.queries.order_detail import OrderDetailQuery
     from orderwright.application.queries.order_list import OrderListQuery
     from orderwright.application.queries.pick_list import PickListQuery
     from orderwright.application.queries.pipeline_overview import PipelineQuery
     from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.queries.reconciliation import ReconciliationQuery
+    from orderwright.application.queries.returns import ReturnsQuery
     from orderwright.application.queries.stock import StockQuery
 
 STALL_TTL_S = 10.0
@@ -98,6 +100,16 @@ class Queries:
             models=self._storage.read_models().on_primary(),
             keys=self._storage.display_key_store,
         )
+
+    @cached_property
+    def returns(self) -> "ReturnsQuery":
+        from orderwright.application.queries.returns import ReturnsQuery
+
+        return ReturnsQuery(store=self._storage.store(), models=self._storage.read_models().on_primary())
+
+    @cached_property
+    def label_documents(self) -> "LabelDocuments":
+        return self._storage.label_documents()
 
     @cached_property
     def jobs(self) -> "JobQuery":

@@ -61,7 +61,7 @@ def demo(  # noqa: PLR0913 - one argument per option
     ] = PaymentService.SIMULATOR,
     timeout: Annotated[float, typer.Option(help="maximum run time in seconds", min=5)] = 120.0,
 ) -> int:
-    """Process the 830 Northwind sample orders, with declines, holds, lost responses and stock shortages.
+    """Process the 830 Northwind sample orders, with declines, holds, lost responses, stock shortages and returns.
 
     Exits with code 0 only if every order finishes and the payment totals match the gateway's ledger.
     """
@@ -169,6 +169,7 @@ def _next_steps(directory: Path, example_id: str) -> str:
         "\nExplore the results (the database starts automatically):\n"
         f"  {executable} orders show {shlex.quote(example_id)} {data_dir_option}\n"
         f"  {executable} orders list --stage cancelled {data_dir_option}\n"
+        f"  {executable} returns list {data_dir_option}\n"
         f"  {executable} stock show {data_dir_option}\n"
         f"  {executable} doctor {data_dir_option}\n"
         f"\nTo open the dashboard, run this{prerequisite} and follow the link that it prints:\n"

@@ -1,7 +1,6 @@
 """The `orderwright orders` subcommands that change an order, for example to cancel it or put it on hold."""
 
 import shlex
-import sys
 import time
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -26,6 +25,7 @@ from orderwright.entrypoints.cli.write_command_options import (
     checked_id,
     execute,
     parse_lines,
+    read_input,
     report,
 )
 
@@ -231,16 +231,12 @@ def change(  # noqa: PLR0913 - one parameter per option
     if (ship_to is None) == (payment_token_file is None):
         raise Usage("specify either --ship-to or --payment-token-file")
     if ship_to is not None:
-        request = ChangeAddress(checked_id(order_id), address=parse_ship_to(_read(ship_to)), note=parse_note(note))
+        request = ChangeAddress(checked_id(order_id), address=parse_ship_to(read_input(ship_to)), note=parse_note(note))
         return execute(cli, request, key=key, dry_run=dry_run)
     if note:
         raise Usage("--note requires --ship-to")
-    token = decode_text(_read(payment_token_file))
+    token = decode_text(read_input(payment_token_file))
     return execute(cli, ChangePaymentToken(checked_id(order_id), token=token), key=key, dry_run=dry_run)
-
-
-def _read(path: Path | None) -> bytes:
-    return sys.stdin.buffer.read() if str(path) == "-" else Path(str(path)).read_bytes()
 
 
 @command(app, "collect")
@@ -273,7 +269,7 @@ def parcel(
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Record a parcel as delivered, lost or returned. Book returned goods with `stock receive`."""
+    """Record a parcel as delivered, lost or returned. Then use `parcels reship` or `parcels refund`."""
     from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 
     request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome))

@@ -20,6 +20,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     order_actions,
     orders,
     outgoing_webhooks,
+    parcel_claims,
     parcels,
     payments,
     process_commands,
@@ -27,6 +28,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     reconcile,
     replay,
     report,
+    returns,
     services,
     settings,
     simulator,
@@ -43,7 +45,7 @@ __all__ = ["app"]
 
 PANELS = {
     "Try it": ("demo", "dev"),
-    "Orders": ("submit", "orders", "attention", "parcels", "payments", "customers", "stock", "report"),
+    "Orders": ("submit", "orders", "attention", "parcels", "payments", "returns", "customers", "stock", "report"),
     "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
     "Operate": (
         "migrate",

@@ -1,5 +1,7 @@
 """Options and output shared by the CLI commands that change orders or stock."""
 
+import sys
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -43,6 +45,11 @@ def parse_lines(options: list[str] | None) -> list[tuple[int, int]] | None:
     return lines or None
 
 
+def read_input(path: Path | None) -> bytes:
+    """Read a file, or standard input for `-`."""
+    return sys.stdin.buffer.read() if str(path) == "-" else Path(str(path)).read_bytes()
+
+
 def execute(cli: Cli, command: "OrderCommand", *, key: str, dry_run: bool) -> int:
     """Run a command, print its result and return the exit code."""
     with cli.runtime() as runtime:
@@ -54,6 +61,8 @@ def report(cli: Cli, subject: str, result: "CommandResult", *, dry_run: bool, du
     """Print a result and return the exit code."""
     if result.effect.parcel:
         subject += f" parcel {result.effect.parcel}"
+    if result.effect.return_number:
+        subject += f" return {result.effect.return_number}"
     if result.effect.refund_number:
         subject += f": refund {result.effect.refund_number}"
     cli.echo(f"{'dry run: ' if dry_run else ''}{subject}: {describe(result, duplicate)}")

@@ -144,30 +144,28 @@ class DemoRun:
 
     def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
         """Simulate user actions until all orders have finished, refunds are paid and the pipeline is idle."""
-        deadline, refunded = started_at + self._options.timeout_s, False
+        deadline, after_sales_done = started_at + self._options.timeout_s, False
         while time.monotonic() < deadline and self._failure is None:
             if self._stop.wait(POLL_INTERVAL_S):
                 raise Interrupted("the demo was stopped")
             with suppress(StoreUnavailable):
-                snapshot = self._snapshot(runtime, started_at)
+                snapshot = self._snapshot(runtime, users, started_at)
                 self._display.update(snapshot)
                 users.review_holds()
                 if self._shop_thread.is_alive():
                     continue
                 users.restock_backorders()
                 if snapshot.ended == snapshot.orders and is_idle(runtime):
-                    if refunded:
+                    if after_sales_done:
                         return
-                    users.refund_orders(
-                        order["order_id"] for index, order in enumerate(self._orders) if scenario.requests_refund(index)
-                    )
-                    refunded = True
+                    users.handle_after_sales(order["order_id"] for order in self._orders)
+                    after_sales_done = True
 
-    def _snapshot(self, runtime: Runtime, started_at: float) -> ProgressSnapshot:
+    def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> ProgressSnapshot:
         stages = runtime.queries.orders.counts()
         return ProgressSnapshot(
             seconds=time.monotonic() - started_at,
-            orders=len(self._orders),
+            orders=len(self._orders) + users.replacement_orders(),
             ended=sum(stages.get(stage, 0) for stage in FINAL_STAGES),
             stages=stages,
             captured=sum(total.captured for total in runtime.queries.orders.totals()),
@@ -181,7 +179,7 @@ class DemoRun:
         status_counts = {(total.outcome or "open", total.payment, total.fulfillment): total.orders for total in totals}
         ledger = ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
         return summary.Summary(
-            orders=len(self._orders),
+            orders=len(self._orders) + users.replacement_orders(),
             ended=sum(total.orders for total in totals if total.outcome),
             axes=status_counts,
             ours=summary.payment_totals(runtime.queries.event_log),

@@ -17,7 +17,8 @@ WAREHOUSES: Mapping[str, tuple[str, ...]] = {ROTTERDAM: EUROPE, SEATTLE: AMERICA
 FIRST_SHARE = 0.7
 SECOND_SHARE = 0.4
 CANCEL_EVERY = 97
-REFUND_EVERY = 41
+AFTER_SALES_EVERY = 41
+AFTER_SALES = ("refunded", "returned", "returned", "exchanged", "reshipped")
 
 # Shortened timers, so that waits of days take seconds.
 SETTINGS: Mapping[str, Any] = {
@@ -81,9 +82,10 @@ def customer_cancels(index: int) -> bool:
     return index % CANCEL_EVERY == CANCEL_EVERY - 1
 
 
-def requests_refund(index: int) -> bool:
-    """Return whether the customer requests a refund for this order."""
-    return index % REFUND_EVERY == REFUND_EVERY - 1
+def after_sales_action(index: int) -> str | None:
+    """Return what happens to this order after its delivery: one of `AFTER_SALES`, or nothing."""
+    case, position = divmod(index, AFTER_SALES_EVERY)
+    return AFTER_SALES[case % len(AFTER_SALES)] if position == AFTER_SALES_EVERY - 1 else None
 
 
 def hold_action(order_id: str, hold: str) -> str:

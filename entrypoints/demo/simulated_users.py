@@ -3,16 +3,19 @@
 from collections.abc import Iterable
 from datetime import timedelta
 
+from orderwright.application.commands.claims import ResolveParcel
+from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
+from orderwright.application.commands.returns import CreateReturn, ReceiveReturn
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.payment.events import RefundReason
+from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.demo.scenario import Delivery, hold_action
+from orderwright.entrypoints.demo.scenario import AFTER_SALES, Delivery, after_sales_action, hold_action
 
 REVIEW_DELAY = timedelta(seconds=2)
 
@@ -24,13 +27,14 @@ class SimulatedUsers:
         self._runtime = runtime
         self._handler = runtime.handler()
         self._reviewed: set[tuple[str, str]] = set()
+        self._handled: set[str] = set()
         self._deliveries = 2
         self.action_counts = {
             "released": 0,
             "cancelled": 0,
             "cancelled too late": 0,
             "left to expire": 0,
-            "refunded": 0,
+            **dict.fromkeys(AFTER_SALES, 0),
         }
 
     def deliver(self, delivery: Delivery, number: int) -> int:
@@ -55,15 +59,21 @@ class SimulatedUsers:
             self._deliveries += 1
             self.deliver(delivery, self._deliveries)
 
-    def refund_orders(self, order_ids: Iterable[str]) -> None:
-        """Refund one unit of each order's first line. Skip orders that never paid for it."""
-        for order_id in order_ids:
-            command = RefundOrder(decode_id(order_id), lines={1: 1}, reason=RefundReason.RETURNED)
+    def handle_after_sales(self, order_ids: Iterable[str]) -> None:
+        """Refund, take back, exchange or reship goods of some orders. Skip the orders that were cancelled."""
+        for index, order_id in enumerate(order_ids):
+            if (action := after_sales_action(index)) is None or order_id in self._handled:
+                continue
             try:
-                result = self._handler.execute(command, key=f"demo:refund:{order_id}", actor="clerk")
+                for command in _after_sales_commands(decode_id(order_id), action):
+                    self._handler.execute(command, key=f"demo:{action}", actor="clerk")
             except CommandRefused:
                 continue
-            self.action_counts["refunded"] += result.applied
+            self._handled.add(order_id)
+            self.action_counts[action] += 1
+
+    def replacement_orders(self) -> int:
+        return self.action_counts["exchanged"] + self.action_counts["reshipped"]
 
     def review_holds(self) -> None:
         """Review the orders that have been held for at least `REVIEW_DELAY`."""
@@ -94,3 +104,15 @@ class SimulatedUsers:
             return
         if result.events:
             self.action_counts["cancelled" if result.applied else "cancelled too late"] += 1
+
+
+def _after_sales_commands(order_id: str, action: str) -> list[OrderCommand]:
+    if action == "refunded":
+        return [RefundOrder(order_id, lines={1: 1})]
+    if action == "reshipped":
+        return [ResolveParcel(order_id, parcel=1, problem=ParcelProblem.DAMAGED, resolution=Resolution.REPLACE)]
+    resolution = Resolution.REFUND if action == "returned" else Resolution.REPLACE
+    return [
+        CreateReturn(order_id, lines={1: 1}),
+        ReceiveReturn(order_id, number=1, restock=action == "returned", resolution=resolution),
+    ]

@@ -32,6 +32,7 @@ _READ_MODELS = (
     "order_articles_v1",
     "order_rates_v1",
     "decisions_v1",
+    "returns_v1",
     "attention_orders_v1",
     "attention_items_v1",
 )

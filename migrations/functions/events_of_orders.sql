@@ -9,7 +9,7 @@ BEGIN
     FROM unnest(orders) AS o(id)
     CROSS JOIN LATERAL (
         SELECT * FROM events own
-        WHERE own.stream = ANY (ARRAY['order-' || o.id, 'payment-' || o.id, 'process-' || o.id])
+        WHERE own.stream = ANY (ARRAY['order-' || o.id, 'payment-' || o.id, 'process-' || o.id, 'returns-' || o.id])
         UNION ALL
         SELECT * FROM events parcel
         WHERE parcel.stream > 'fulfillment-' || o.id || '+' AND parcel.stream < 'fulfillment-' || o.id || ','

@@ -1,6 +1,7 @@
 """The commands that `Client` and `OrderDesk` execute, and the types of their arguments and results."""
 
 from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.claims import ResolveCancelledReplacement, ResolveParcel
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import (
@@ -21,28 +22,42 @@ from orderwright.application.commands.payments import (
     WithdrawRefund,
 )
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
+from orderwright.application.commands.returns import (
+    ApproveReturn,
+    CancelReturn,
+    CreateReturn,
+    ReceiveReturn,
+    RejectReturn,
+    RequestReturnLabel,
+    SettleReturn,
+)
 from orderwright.application.commands.shop_changes import FlagShopChange
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import ShopChange
+from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address, Money, Units
 
 __all__ = [
     "Address",
     "AdjustStock",
+    "ApproveReturn",
     "CancelOrder",
     "CancelReason",
+    "CancelReturn",
     "ChangeAddress",
     "ChangePaymentToken",
     "CollectPayment",
     "Collection",
     "Command",
     "CommandResult",
+    "CreateReturn",
     "CustomsEntry",
     "DeliveryOutcome",
     "DismissItem",
+    "EarlierRefunds",
     "Effect",
     "FlagShopChange",
     "HoldOrder",
@@ -51,16 +66,25 @@ __all__ = [
     "MarkCollected",
     "MarkReadyForPickup",
     "Money",
+    "ParcelProblem",
     "ReceiveDelivery",
+    "ReceiveReturn",
     "ReceiveStock",
     "RecordDelivery",
     "RecordRefundBounced",
     "RefundOrder",
     "RefundReason",
+    "RejectReturn",
     "ReleaseOrder",
     "ReportShortPick",
+    "RequestReturnLabel",
+    "Resolution",
+    "ResolveCancelledReplacement",
+    "ResolveParcel",
+    "ReturnReason",
     "SetParcelDetails",
     "SettleMoneyOwed",
+    "SettleReturn",
     "ShipParcel",
     "ShopChange",
     "Status",

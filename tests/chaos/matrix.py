@@ -24,6 +24,7 @@ MODULES = (
     "broker",
     "gateway",
     "picks_and_refunds",
+    "returns",
     "services",
     "projections",
     "intake",

@@ -33,7 +33,7 @@ REFUND_ORDINAL_BASE = 3_000_000
 
 def every_order_ends_once(evidence: Evidence) -> Findings:
     for order_id, events in evidence.orders.items():
-        types = [event.type for event in events]
+        types = [event.type for event in events if event.category != "returns"]
         if types.count("OrderClosed") > 1:
             yield order_id, f"was closed {types.count('OrderClosed')} times"
         if "OrderClosed" in types:
@@ -78,7 +78,9 @@ def no_leftover_jobs(evidence: Evidence) -> Findings:
 
 
 def _is_refund_job(row: Row) -> bool:
-    return row["step"] == "refund" or (row["step"] == "notify" and row["ordinal"] > REFUND_ORDINAL_BASE)
+    return row["step"] in {"refund", "return_label"} or (
+        row["step"] == "notify" and row["ordinal"] > REFUND_ORDINAL_BASE
+    )
 
 
 def no_orphans(evidence: Evidence) -> Findings:
@@ -119,7 +121,8 @@ def _compare_parcels(evidence: Evidence) -> Findings:
     sent = {event.data["scan_id"] for event in evidence.of_type("HandedOver") if event.data["key"].endswith(":shipped")}
     sent |= {event.data["tracking"] for event in evidence.of_type("SentAnyway")}
     for table, kind, name in (("labels", "LabelPurchased", "tracking"), ("scans", "HandedOver", "scan_id")):
-        in_events = {event.data[name] for event in evidence.of_type(kind)} - sent
+        kinds = (kind, "ReturnLabelPurchased") if table == "labels" else (kind,)
+        in_events = {event.data[name] for event in evidence.of_type(*kinds)} - sent
         in_ledger = {
             row[name] for row in evidence.ledger_rows(table) if table == "labels" or row["tracking"] not in sent
         }

@@ -48,7 +48,7 @@ HOLDS = {
 REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "other"}
 STEPS = {
     *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "cancel", "void"),
-    *("refund", "refund_label", "pick", "ship", "stand_down", "sync", "expire", "close"),
+    *("refund", "refund_label", "return_label", "pick", "ship", "stand_down", "sync", "expire", "close"),
 }
 RUN = {"step": STEPS, "part": "amount", "ordinal": "count"}
 ENCRYPTED = {"owner": "key", "text": "nonblank"}
@@ -223,6 +223,55 @@ SHAPES |= {
         **_DECIDED_2,
     },
 }
+_RETURN = {"number": "count", "at": "timestamp"}
+_RETURN_DECIDED = {**_RETURN, **_DECIDED_2}
+SHAPES |= {
+    "ReturnRequested": {
+        **_RETURN_DECIDED,
+        "units": [UNITS],
+        "reason": {"unwanted", "wrong_size", "wrong_item", "not_as_described", "defective", "other"},
+        "warehouse": "key",
+        "late": "flag",
+    },
+    "ClaimOpened": {
+        **_RETURN,
+        "units": [UNITS],
+        "parcel": "count?",
+        "problem": "nonblank?",
+        "warehouse": "text",
+        "by": "nonblank",
+    },
+    **dict.fromkeys(("ReturnApproved", "ReturnRejected", "ReturnCancelled"), _RETURN_DECIDED),
+    "ReturnReceived": {
+        **_RETURN_DECIDED,
+        "restocked": [UNITS],
+        "written_off": [UNITS],
+        "warehouse": "key",
+        "after_settlement": "flag",
+    },
+    "ReturnSettled": {
+        **_RETURN_DECIDED,
+        "resolution": {"refund", "replace", "none"},
+        "units": [UNITS],
+        "already_refunded": [UNITS],
+        "refunded": "money?",
+        "fee": "amount",
+        "replacement_id": "text",
+    },
+    "ReturnCredited": {
+        **_RETURN,
+        "order_id": "key",
+        "units": [UNITS],
+        "amount": MONEY,
+        **dict.fromkeys(("shipping", "deducted", "deducted_external"), "amount"),
+    },
+    "ReplacementLinked": {**_RETURN, "order_id": "key", "paid_order_id": "key"},
+    "ReturnLabelRequested": {**_RETURN, "by": "nonblank"},
+    "ReturnLabelCallStarted": {**_RETURN, **RESPONSE, "operation": {"buy", "refund"}, "address": "amount"},
+    "ReturnLabelPurchased": {**_RETURN, **SHAPES["LabelPurchased"], "tracking_url": "text"},
+    "ReturnLabelFailed": {**_RETURN, **FAILURE},
+    **dict.fromkeys(("ReturnLabelRefunded", "ReturnLabelCallNotDone"), _RETURN | RESPONSE),
+}
 SHAPES_2: dict[str, dict[str, Any]] = {
     "OrderPlaced": {
         "order_id": "key",
@@ -232,7 +281,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
         "lines": [LINE_2],
         "shipping": MONEY,
         "total": MONEY,
-        "payment_token": "nonblank",
+        "payment_token": "text",
         "policy": {"ship-partial", "ship-complete", "cancel-remainder"},
         "content_hash": "nonblank",
         "placed_at": "timestamp",
@@ -309,6 +358,7 @@ _LEAVES: dict[str, Callable[[Any], Any]] = {
     "nonblank": lambda value: isinstance(value, str) and value.strip(),
     "text or encrypted": lambda value: isinstance(value, str) or not any(schema_errors(value, ENCRYPTED)),
     "size": lambda value: isinstance(value, list) and len(value) == 3 and min(value) > 0,
+    "money": lambda value: not any(schema_errors(value, MONEY)),
     "timestamp": _is_timestamp,
     "flag": lambda value: isinstance(value, bool),
 }

@@ -67,6 +67,26 @@ def a_short_pick_was_not_written_off(run: MutableEvidence) -> None:
     run.remove_event(run.event("StockAdjusted", "EAST+TEA"))
 
 
+def more_units_are_returned_than_shipped(run: MutableEvidence) -> None:
+    closed, units = run.event("OrderClosed", "P-2"), [{"line": 1, "sku": "TEA", "quantity": 99}]
+    data = {
+        "number": 1,
+        "units": units,
+        "reason": "other",
+        "warehouse": "EAST",
+        "late": False,
+        "by": "staff",
+        "note": "",
+    }
+    run.insert_event(
+        {**closed, "data": {"at": closed["data"]["at"]}},
+        closed,
+        stream="returns-P-2",
+        type="ReturnRequested",
+        data=data,
+    )
+
+
 REFUND_CORRUPTIONS: list[tuple[str, Corruption]] = [
     ("K40", approved_refunds_exceed_the_payment),
     ("K40", the_gateway_refunded_twice),
@@ -80,6 +100,7 @@ REFUND_CORRUPTIONS: list[tuple[str, Corruption]] = [
     ("K41", a_parcel_was_picked_for_a_cancelled_order),
     ("K41", a_pick_was_cancelled_without_cause),
     ("K41", a_parcel_is_still_in_the_warehouse),
+    ("K42", more_units_are_returned_than_shipped),
     ("K7", a_handover_has_no_request),
     ("K13", a_short_pick_was_not_written_off),
 ]

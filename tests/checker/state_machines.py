@@ -150,6 +150,30 @@ _FULFILLMENT = """
     refunding    LabelRefundFailed      down
     refunding    CallNotDone            owed
 """
+_RETURN = """
+    new          ReturnRequested        requested
+    requested    ReturnApproved         approved
+    requested    ReturnRejected         ended
+    requested    ReturnCancelled        ended
+    approved     ReturnCancelled        ended
+    approved     ReturnReceived         received
+    received     ReturnReceived         received
+    received     ReturnSettled          ended
+    new          ClaimOpened            claimed
+    claimed      ReturnSettled          compensated
+    compensated  ReturnReceived         compensated
+"""
+_RETURN_LABEL = """
+    new          ReturnLabelRequested   ordered
+    ordered      ReturnLabelCallStarted buying
+    buying       ReturnLabelCallNotDone ordered
+    buying       ReturnLabelFailed      new
+    buying       ReturnLabelPurchased   bought
+    bought       ReturnLabelCallStarted refunding
+    refunding    ReturnLabelCallNotDone bought
+    refunding    ReturnLabelFailed      ended
+    refunding    ReturnLabelRefunded    ended
+"""
 START_BY_RESULT = {
     "Authorized": "AuthorizationStarted",
     "AuthorizationDeclined": "AuthorizationStarted",
@@ -321,6 +345,17 @@ def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
         yield "has a delivery result but was never shipped"
 
 
+def _return_rules(events: Sequence[Event]) -> Iterator[str]:
+    """Check each return and its label separately. The numbers of credits and links can refer to other orders."""
+    histories: dict[tuple[int, str], list[Event]] = {}
+    for event in events:
+        if event.type not in {"ReturnCredited", "ReplacementLinked"}:
+            machine = _RETURN_LABEL if event.type.startswith("ReturnLabel") else _RETURN
+            histories.setdefault((event.data["number"], machine), []).append(event)
+    for (_, machine), history in histories.items():
+        yield from _illegal_transitions(_table(machine), history)
+
+
 def _stock_rules(events: Sequence[Event]) -> Iterator[str]:
     yield from (f"{event.type} is not a stock event" for event in events if event.type not in _STOCK)
 
@@ -366,6 +401,7 @@ _RULES: dict[str, Callable[[Sequence[Event]], Iterator[str]]] = {
     "order": _order_rules,
     "payment": _payment_rules,
     "fulfillment": _fulfillment_rules,
+    "returns": _return_rules,
     "stock": _stock_rules,
     "process": _process_rules,
     "letter": _dead_letter_rules,

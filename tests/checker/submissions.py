@@ -21,7 +21,7 @@ def stored_was_attempted(evidence: Evidence) -> Findings:
     outcomes: dict[str, set[str]] = {}
     for line in _outcomes(evidence):
         outcomes.setdefault(line["order_id"], set()).add(line["outcome"])
-    for order_id in _stored(evidence):
+    for order_id in _stored(evidence) - {event.subject for event in evidence.of_type("ReplacementLinked")}:
         if order_id not in outcomes:
             yield order_id, "is stored but was never submitted"
         elif outcomes[order_id] == {"refused"}:

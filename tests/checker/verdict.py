@@ -128,13 +128,14 @@ def counts(evidence: Evidence) -> dict[str, int]:
     attempted = {line["order_id"] for line in submissions}
     acknowledged = {line["order_id"] for line in submissions if line["outcome"] == "acknowledged"}
     placed = Counter(event.subject for event in evidence.of_type("OrderPlaced"))
+    replacements = {event.subject for event in evidence.of_type("ReplacementLinked")}
     effects = [*placed.elements(), *(("captures", row["key"]) for row in (evidence.ledger or {}).get("captures", []))]
     return {
         "attempts": len(attempted),
         "acknowledged": len(acknowledged),
         "ok": len(acknowledged & placed.keys()),
         "lost": len(acknowledged - placed.keys()),
-        "unexpected": len(placed.keys() - attempted) if submissions else 0,
+        "unexpected": len(placed.keys() - attempted - replacements) if submissions else 0,
         "duplicated": len(effects) - len(set(effects)),
         "recovered": len((attempted - acknowledged) & placed.keys()),
         "orders": len(placed),

@@ -27,7 +27,10 @@ def finished_demo(tmp_path_factory: pytest.TempPathFactory) -> tuple[Program, di
 
 def test_all_orders_close_and_totals_match(finished_demo: tuple[Program, dict[str, object]]) -> None:
     _, report = finished_demo
-    assert (report["orders"], report["ended"], report["problems"]) == (830, 830, [])
+    returned, exchanged, reshipped = (report["people"][name] for name in ("returned", "exchanged", "reshipped"))  # type: ignore[index]
+    assert min(returned, exchanged, reshipped) > 0
+    orders = 830 + exchanged + reshipped
+    assert (report["orders"], report["ended"], report["problems"]) == (orders, orders, [])
     assert report["ours"] == report["theirs"]
     assert report["people"]["cancelled"]  # type: ignore[index]
     assert report["people"]["released"]  # type: ignore[index]

@@ -70,7 +70,7 @@ class EventLog:
 def _order_of(stream: str) -> str | None:
     category, _, identity = stream.partition("-")
     match category:
-        case "order" | "payment" | "process":
+        case "order" | "payment" | "process" | "returns":
             return identity
         case "fulfillment":
             return identity.rpartition("+")[0]

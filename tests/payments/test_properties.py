@@ -121,3 +121,11 @@ def test_retrying_a_rejected_refund_sends_nothing_after_a_refund_at_stripe():
     result = begin_refund(scenario.view, dead.key, context)
     assert (result.request, result.changes) == (None, ())
     assert "settle or withdraw" in result.failed
+
+
+@pytest.mark.parametrize("amount", [500, 1999])
+def test_a_refund_at_stripe_that_replaced_a_failed_refund_does_not_reduce_a_later_cancellation(amount):
+    replaced = f"refund {amount}; settle_refund failed; poll; stripe_refund {amount}; poll"
+    scenario = run(f"automatic split: submit; ship; {replaced}; cancel")
+    paid = [refund["amount"] for refund in scenario.account.all("refund") if refund["status"] != "failed"]
+    assert sorted(paid) == [amount, 3000]

@@ -16,7 +16,7 @@ from tests.simulation.order_model import InvariantViolation, Order
 from tests.simulation.stock_model import Stock
 
 MAX_FINDINGS = 50
-ORDER_STREAMS = {"order", "payment", "process", "fulfillment"}
+ORDER_STREAMS = {"order", "payment", "process", "fulfillment", "returns"}
 
 
 class Oracle:

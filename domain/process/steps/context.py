@@ -12,7 +12,7 @@ from msgspec import Struct, field
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
-from orderwright.domain import outside
+from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
@@ -23,6 +23,7 @@ from orderwright.domain.process.order_view import (
     fulfillment_stream,
     order_stream,
     payment_stream,
+    returns_stream,
     stock_stream,
 )
 from orderwright.domain.process.processing_settings import Policy
@@ -169,6 +170,11 @@ def on_fulfillment(view: OrderView, number: int, *commands: fulfillments.Fulfill
     parcel = view.fulfillments.get(number, fulfillments.DECIDER.initial)
     events = tuple(fulfillments.DECIDER.decide_all(commands, parcel))
     return ((fulfillment_stream(view.order_id, number), events),) if events else ()
+
+
+def on_returns(view: OrderView, *commands: returns.ReturnCommand) -> Changes:
+    events = returns.DECIDER.decide_all(commands, view.returns)
+    return ((returns_stream(view.order_id), tuple(events)),) if events else ()
 
 
 def on_stock(context: Context, stream: str, *commands: stocks.StockCommand) -> Changes:

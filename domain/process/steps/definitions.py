@@ -16,6 +16,7 @@ from orderwright.domain.process.steps import (
     payments,
     picking,
     refunds,
+    return_labels,
 )
 from orderwright.domain.process.steps.context import Context, StepResult, parcel_stock
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -215,6 +216,19 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
             if_happened="the label was refunded",
             if_not="the label was not refunded",
             needs_reference=False,
+        ),
+    ),
+    Step.RETURN_LABEL: StepDefinition(
+        description="buy or refund a return label",
+        dependency="carrier",
+        begin=return_labels.begin_return_label,
+        conclude=return_labels.conclude_return_label,
+        runs_while_blocked=True,
+        failure_blocks_order=False,
+        manual=ManualResolution(
+            build_response=manual_responses.return_label,
+            if_happened="the carrier sold the return label, or refunded the one it had sold",
+            if_not="nothing changed at the carrier",
         ),
     ),
     Step.SYNC: StepDefinition(

@@ -43,7 +43,7 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
 
 
 def _item(line: OrderLine, quantity: int, currency: str, customs: CustomsEntry | None) -> ParcelItem:
-    net = max(line.amount - line.tax - max(line.share, 0), 0)  # a positive share is order-level tax
+    net = line.customs_value()
     value = customs.unit_value * quantity if customs and customs.unit_value else net * quantity // line.quantity
     sku = decode_id(line.sku)
     return ParcelItem(

@@ -13,6 +13,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.pending_calls import is_open
+from orderwright.domain.process.steps import return_labels
 from orderwright.domain.process.steps.context import Context, StepResult, on_fulfillment, on_payment
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_responses import MANUAL, captured
@@ -52,8 +53,14 @@ def resolve_manually(
             )
         build_response = captured if taken else step.manual.build_response
         return step.conclude(view, key, build_response(view, key, reference.strip(), context), context)
+    return _record_not_done(view, key, reference, context)
+
+
+def _record_not_done(view: OrderView, key: RunKey, reference: str, context: Context) -> StepResult:
     if key.step is Step.DELIVER:
         return _record_undelivered(view, key, reference.strip(), context)
+    if key.step is Step.RETURN_LABEL:
+        return StepResult(changes=return_labels.record_not_done(view, key, context))
     if is_payment(key.step):
         return StepResult(changes=on_payment(view, payments.RecordNotDone(at=context.now)))
     return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordNotDone(at=context.now)))

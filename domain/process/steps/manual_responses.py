@@ -33,6 +33,12 @@ def label_bought(view: OrderView, _key: RunKey, reference: str, _context: Contex
     return outside.LabelBought(tracking=reference, carrier=MANUAL, cost=cost)
 
 
+def return_label(view: OrderView, key: RunKey, reference: str, context: Context) -> outside.Answer:
+    if purchased := view.returns.require(key.part).label.purchased:
+        return outside.LabelRefunded(tracking=purchased.tracking)
+    return label_bought(view, key, reference, context)
+
+
 def pick_accepted(_view: OrderView, _key: RunKey, reference: str, _context: Context) -> outside.Answer:
     return outside.PickAccepted(reference=reference)
 

@@ -11,6 +11,7 @@ from datetime import datetime
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
@@ -31,6 +32,7 @@ from orderwright.domain.process.steps.context import (
     unexpected_response,
 )
 from orderwright.domain.process.steps.payment_sync import request_sync
+from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.values import Money, Units
 
 
@@ -40,6 +42,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     lines: Sequence[tuple[int, int]] = (),
     amount: int | None = None,
     shipping: bool = False,
+    deduction: int = 0,
     reason: payments.RefundReason,
     by: str,
     note: Note,
@@ -49,8 +52,10 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
 
     If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
     What the gateway cannot cover becomes money owed to the outside payment. An `amount` applies to the gateway only.
+    `deduction`, such as a return fee, is withheld from the price of the lines and shipping.
     """
     placed = require_placed(view)
+    _refuse_if_replaced(view, everything=amount is None and not (lines or shipping))
     if amount is not None and (lines or shipping):
         raise CommandRefused(
             "specify either an amount to refund or the items to refund (order lines, shipping), but not both",
@@ -60,11 +65,11 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
         raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
     units = _validate_units(view, placed, lines)
-    fee = _refundable_shipping(view, placed) if shipping else 0
+    fee = refundable_shipping(view) if shipping else 0
     owed = 0
     if amount is None:
         at_gateway, elsewhere = refund_limit(view), non_gateway_refunds.refundable(view)
-        amount = _price(view, placed, units, fee) if lines or shipping else at_gateway + elsewhere
+        amount = price(view, units, fee) - deduction if lines or shipping else at_gateway + elsewhere
         if at_gateway < amount <= at_gateway + elsewhere:
             amount, owed = at_gateway, amount - at_gateway
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
@@ -97,18 +102,31 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     return (*(on_payment(view, command) if amount else ()), (process_stream(view.order_id), (remainder,)))
 
 
+def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
+    if view.returns.link:
+        raise CommandRefused(
+            "this order is a free replacement; create a return for it or resolve its parcel, which refunds the payment "
+            f"of order {decode_id(view.paid_order_id())}"
+        )
+    if everything and view.returns.replaced(view.order_id):
+        raise CommandRefused(
+            "some units were replaced, so a full refund would compensate the customer twice; refund other lines or "
+            "an amount, or create a return for the replacement order"
+        )
+
+
 def refundable_amount(view: OrderView) -> int:
     """Return the amount of a full refund in minor units, including the part that was paid outside the gateway."""
     return view.payment.most_refundable() + non_gateway_refunds.refundable(view)
 
 
 def refundable_units(view: OrderView) -> Counter[int]:
-    """Return the quantities that are paid and not yet refunded, by line number."""
+    """Return the quantities that are paid and neither refunded nor replaced, by line number."""
     paid: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
         if fulfillment_id(view.order_id, number) in view.payment.captured:
             paid += units_by_line(parcel)
-    return paid - refunded_units(view)
+    return paid - refunded_units(view) - view.returns.replaced(view.order_id)
 
 
 def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
@@ -128,10 +146,15 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
 
 
-def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved]:
+def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved | ReturnCredited]:
     """Return each refund once, unless it was withdrawn entirely. A refund may have a gateway and an outside part."""
     kept = {number: refund for number, refund in view.payment.refunds.items() if refund.kept()}
-    return [*kept.values(), *(part for part in view.process.outside_refunds if part.refund not in kept)]
+    fully_deducted = [credit for credit in view.returns.credits if not credit.amount.amount]
+    return [
+        *kept.values(),
+        *fully_deducted,
+        *(part for part in view.process.outside_refunds if part.refund not in kept),
+    ]
 
 
 def refunded_units(view: OrderView) -> Counter[int]:
@@ -143,8 +166,9 @@ def refunded_units(view: OrderView) -> Counter[int]:
     return units
 
 
-def _price(view: OrderView, placed: OrderPlaced, units: Sequence[Units], shipping: int) -> int:
+def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
     """Return the refund for the units and shipping. Rounding the running total makes partial refunds add up exactly."""
+    placed = require_placed(view)
 
     def total(quantities: Counter[int], fee: int) -> int:
         goods = sum([line.amount * quantities[line.number] // line.quantity for line in placed.lines])
@@ -158,8 +182,9 @@ def _refunded_shipping(view: OrderView) -> int:
     return sum([refund.shipping for refund in _approved(view)])
 
 
-def _refundable_shipping(view: OrderView, placed: OrderPlaced) -> int:
-    refundable = placed.shipping.amount - _refunded_shipping(view)
+def refundable_shipping(view: OrderView) -> int:
+    """Return the shipping cost that is not yet refunded. Raises `CommandRefused` if there is none."""
+    refundable = require_placed(view).shipping.amount - _refunded_shipping(view)
     if not refundable:
         raise CommandRefused("shipping was not charged or is already refunded", field="shipping")
     return refundable

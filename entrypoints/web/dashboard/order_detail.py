@@ -4,7 +4,6 @@ from collections import Counter
 from functools import partial
 from typing import Any
 
-from orderwright.application.commands.command import by_line
 from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.order_detail import OrderDetail
@@ -16,6 +15,7 @@ from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
+from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.forms import parse_id
 from orderwright.entrypoints.web.dashboard.order_amounts import payment_records, price_breakdown
 from orderwright.entrypoints.web.dashboard.order_diff import changes

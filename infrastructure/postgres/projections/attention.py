@@ -7,10 +7,11 @@ from typing import Any
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.attention import dated_items, is_routine
 from orderwright.application.projections.batch import SqlRowStore
-from orderwright.application.projections.envelope import ORDER_CATEGORIES, EventEnvelope, StreamNameCache
+from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
 from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.table import Table
 from orderwright.domain.process import StepSucceeded
+from orderwright.domain.process.order_view import ORDER_CATEGORIES
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
 

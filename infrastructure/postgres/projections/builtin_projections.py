@@ -10,7 +10,7 @@ from typing import Any, get_args
 
 from orderwright.application.projections import order_summary, stock_levels
 from orderwright.application.projections.batch import SqlRowStore
-from orderwright.application.projections.envelope import ORDER_CATEGORIES, EventEnvelope
+from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.projection import Projection
@@ -18,6 +18,7 @@ from orderwright.application.projections.stock_levels import StockLevel, StockRo
 from orderwright.application.projections.table import Table
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
+from orderwright.domain.process.order_view import ORDER_CATEGORIES
 from orderwright.domain.stock import StockEvent
 from orderwright.infrastructure.postgres.projections.attention import Attention
 from orderwright.infrastructure.postgres.projections.reporting_tables import Overview

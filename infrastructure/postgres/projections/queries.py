@@ -21,6 +21,7 @@ from orderwright.application.projections.read_models import (
     StockRow,
     Total,
 )
+from orderwright.domain.returns import ReturnStatus
 from orderwright.infrastructure.postgres.database import Connection, Database
 from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.projections.order_list import statements
@@ -126,6 +127,11 @@ class ReadModelQueries:
             "limit": limit,
         }
         return [(row[0], row[1], row[2]) for row in self._rows("picking", arguments)]
+
+    def returns(self, status: str | None, *, before: int | None, limit: int) -> list[tuple[str, int, int]]:
+        """List (order ID, return number, position of the latest status change), newest first."""
+        statuses = [str(status)] if status else list(map(str, ReturnStatus))
+        return list(self._rows("returns", {"statuses": statuses, "before": before, "limit": limit}))
 
     def rates(self, minutes: int) -> list[Rate]:
         """Return counts per minute, including the current minute and omitting minutes without activity."""

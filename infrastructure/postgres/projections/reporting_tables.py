@@ -1,4 +1,4 @@
-"""Maintains three reporting tables from events: orders by SKU, order counts per minute, and the audit log.
+"""Maintains four reporting tables from events: orders by SKU, order counts per minute, returns, and the audit log.
 
 Together they form the `overview` read model. Updating them in one pass avoids the overhead of a separate projection for
 each table.
@@ -15,6 +15,7 @@ from orderwright.application.projections.table import Table
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import StepFailed
+from orderwright.domain.returns import status_after
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
@@ -24,11 +25,10 @@ EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() i
 
 
 class Overview(Projection):
-    """Maintains three independent tables."""
+    """Maintains four independent tables."""
 
     name = "overview"
     built_in = True
-    categories = frozenset({"order", "payment", "fulfillment", "process", "stock", "letter"})
     decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced}
     has_shared_rows = True  # the counts by minute
     skus = Table("order_articles_v1", {"sku": "text", "placed_position": "bigint"}, key=["sku", "placed_position"])
@@ -42,6 +42,11 @@ class Overview(Projection):
         {"position": "bigint", "at": "timestamptz", "who": "text", "stream": "text", "type": "text"},
         key=["position"],
     )
+    returns = Table(
+        "returns_v1",
+        {"order_id": "text", "number": "integer", "status": "text", "position": "bigint"},
+        key=["order_id", "number"],
+    )
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         """Update the counts last: other partitions update the same rows and block until this commit."""
@@ -49,6 +54,13 @@ class Overview(Projection):
             store.insert(self.skus, sorted(skus))
         if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in events if (actor := _actor(f))]:
             store.insert(self.decisions, decisions)
+        statuses = {
+            (f.subject, f.event.number): (status.value, f.position)
+            for f in events
+            if f.category == "returns" and (status := status_after(f.event))
+        }
+        if statuses:
+            store.upsert(self.returns, [key + row for key, row in statuses.items()])
         self._count(store, [envelope for envelope in events if envelope.kind in COUNTED])
 
     @staticmethod

@@ -85,3 +85,12 @@ SELECT s.order_id, s.customer_id, s.outcome IS NULL, s.placed_at
 FROM order_summary_v1 s
 WHERE s.customer_id = ANY (%(owners)s::text[])
 ORDER BY s.placed_position
+
+-- name: returns
+SELECT r.order_id, r.number, r.position
+FROM unnest(%(statuses)s::text[]) AS s(status)
+CROSS JOIN LATERAL (
+    SELECT * FROM returns_v1 r
+    WHERE r.status = s.status AND r.position < coalesce(%(before)s::bigint, 9223372036854775807)
+    ORDER BY r.position DESC LIMIT %(limit)s) AS r
+ORDER BY r.position DESC LIMIT %(limit)s

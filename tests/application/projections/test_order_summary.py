@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.projections import order_summary, order_timeline
-from orderwright.application.projections.envelope import ORDER_CATEGORIES, EventEnvelope
+from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain import fulfillment as parcels
@@ -16,6 +16,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, LinesCancelled
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.order_view import ORDER_CATEGORIES
 from orderwright.domain.values import Money, Units
 from tests.application.projections.histories import START, HistoryGenerator, envelopes, generate_history
 

@@ -4,9 +4,12 @@ from typing import get_args
 
 from orderwright.application.projections import order_summary
 from orderwright.domain.process import OrderStreamEvent
+from orderwright.domain.returns import ReturnEvent
 
 IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
+    *(event.__name__ for event in get_args(ReturnEvent)),
+    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *("CaptureStarted", "VoidStarted", "VoidFailed", "Disputed", "DisputeDecided"),
     *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),

@@ -15,8 +15,12 @@ from orderwright.entrypoints.cli.registry import app
 GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
-    "parcels": {"list", "shipped", "short"},
+    "parcels": {"list", "shipped", "short", "reship", "refund"},
     "payments": {"refund", "withdraw", "refund-failed", "sync"},
+    "returns": {
+        *("list", "create", "approve", "reject", "cancel", "receive", "settle", "resolve-cancelled"),
+        *("label", "buy-label"),
+    },
     "customers": {"erase", "export", "encrypt", "master-key", "rewrap"},
     "stock": {"receive", "adjust", "show"},
     "migrate": {"up", "status", "check", "wait", "sql", "grants", "revoke"},

@@ -1,0 +1,171 @@
+"""Commands that compensate a customer in one action for goods that did not arrive intact."""
+
+from collections import Counter
+from dataclasses import dataclass
+
+from orderwright.application.commands.command import CommandContext, Transition
+from orderwright.application.commands.return_settlement import SettlingCommand
+from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import returns
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process import OrderView, stock_stream
+from orderwright.domain.process.returns import eligibility, restocking
+from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_returns
+from orderwright.domain.returns import ParcelProblem
+from orderwright.domain.values import by_line
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResolveParcel(SettlingCommand):
+    """Reship or refund a parcel that was lost, damaged or returned to the sender.
+
+    This creates a settled return. If the goods come back later, record them with `ReceiveReturn`.
+
+    Args:
+        order_id: The shop's order ID.
+        resolution: A refund, a free replacement order, or no compensation (required).
+        parcel: The parcel's number. May be omitted if the order has only one shipped parcel.
+        problem: What happened. Required unless the parcel is already recorded as lost or returned.
+        lines: The affected quantities by line number. Defaults to the whole parcel.
+        restock: The goods are back at their warehouse: put them into stock.
+        fee: Minor units to withhold from a refund.
+        shipping: Also refund the shipping cost.
+        skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
+        address: Another shipping address for the replacement.
+        replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
+        earlier_refunds: Whether earlier refunds were for these goods. Required if the order has such refunds.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "parcel-resolve"
+    records = (returns.ReturnSettled,)
+    adds_stock = True
+
+    parcel: int | None = None
+    problem: ParcelProblem | None = None
+    lines: Lines | None = None
+    restock: bool = False
+
+    def validate(self) -> dict[str, object]:
+        self._require_resolution()
+        return {
+            **super().validate(),
+            "parcel": None if self.parcel is None else positive(self.parcel, "parcel"),
+            "problem": None if self.problem is None else one_of(ParcelProblem, self.problem, "problem"),
+            "lines": checked_lines(self.lines),
+        }
+
+    def stock_streams(self, view: OrderView) -> set[str]:
+        restocked = eligibility.units_of(view, self._quantities(view)) if self.restock else ()
+        return {stock_stream(self._warehouse(view), units.sku) for units in restocked}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number, problem = self._parcel(view), self._problem(view)
+        if not (available := eligibility.claimable_units(view, number)):
+            raise CommandRefused(f"all units of parcel {number} are already resolved or part of a return")
+        claim = returns.ClaimOpened(
+            number=self._number(view),
+            units=eligibility.units_of(view, self._quantities(view)),
+            parcel=number,
+            problem=problem,
+            warehouse=self._warehouse(view),
+            by=context.actor,
+            at=context.now,
+        )
+        changes = on_returns(view, returns.Open(opened=claim, available=available))
+        if problem is not ParcelProblem.DAMAGED and by_line(claim.units) == available:  # ends the tracking
+            fate: fulfillments.Fate = "lost" if problem is ParcelProblem.LOST else "returned"
+            changes = on_fulfillment(view, number, fulfillments.RecordUndelivered(fate=fate, at=context.now)) + changes
+        changes = self._then_settle(view, changes, context)
+        if not self.restock:
+            return changes
+        receipt = returns.Receive(
+            number=claim.number,
+            restocked=claim.units,
+            written_off=(),
+            warehouse=context.known_warehouse(claim.warehouse),
+            by=context.actor,
+            note="",
+            at=context.now,
+        )
+        return changes + restocking.receive(Transition.of(view, changes).after, receipt, context)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        claim, view = earlier.find(returns.ClaimOpened)[0], earlier.before
+        return (
+            self.parcel in {None, claim.parcel}
+            and by_line(claim.units) == self._quantities(view)
+            and bool(earlier.find(returns.ReturnReceived)) == self.restock
+            and super().matches(earlier, context)
+        )
+
+    def _number(self, view: OrderView) -> int:
+        return view.returns.next_number()
+
+    def _parcel(self, view: OrderView) -> int:
+        shipped = eligibility.shipped_parcels(view)
+        candidates = [number for number in shipped if self.parcel in {None, number}]
+        if len(candidates) != 1:
+            numbers = ", ".join(map(str, shipped)) or "none"
+            raise CommandRefused(f"specify one of the order's shipped parcels ({numbers})", field="parcel")
+        return candidates[0]
+
+    def _problem(self, view: OrderView) -> ParcelProblem:
+        if problem := self.problem or view.fulfillments[self._parcel(view)].undelivered:
+            return ParcelProblem(problem)
+        raise CommandRefused(
+            f"the carrier reported no problem with this parcel; specify one of {', '.join(ParcelProblem)}",
+            field="problem",
+        )
+
+    def _warehouse(self, view: OrderView) -> str:
+        created = view.fulfillments[self._parcel(view)].created
+        return created.warehouse if created else ""
+
+    def _quantities(self, view: OrderView) -> Counter[int]:
+        return by_line(as_units(self.lines)) or eligibility.claimable_units(view, self._parcel(view))
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResolveCancelledReplacement(SettlingCommand):
+    """Compensate the customer for the cancelled units of an exchange or reshipment.
+
+    Args:
+        order_id: The replacement's order ID.
+        resolution: A refund from the original payment, another replacement, or no compensation (required).
+        fee: Minor units to withhold from a refund.
+        shipping: Also refund the shipping cost.
+        skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
+        address: Another shipping address for the replacement.
+        replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
+        earlier_refunds: Whether earlier refunds were for these goods. Required if the order has such refunds.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "replacement-resolve"
+    records = (returns.ReturnSettled,)
+
+    def validate(self) -> dict[str, object]:
+        self._require_resolution()
+        return super().validate()
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if not (owed := eligibility.cancelled_replacement_units(view)):
+            raise CommandRefused(
+                f"order {self.order_id} has no cancelled replacement units to resolve; specify the replacement's "
+                "order ID, after a worker has completed its cancellation"
+            )
+        claim = returns.ClaimOpened(
+            number=self._number(view),
+            units=eligibility.units_of(view, owed),
+            parcel=None,
+            problem=None,
+            warehouse="",
+            by=context.actor,
+            at=context.now,
+        )
+        return self._then_settle(view, on_returns(view, returns.Open(opened=claim, available=owed)), context)
+
+    def _number(self, view: OrderView) -> int:
+        return view.returns.next_number()

@@ -1,0 +1,156 @@
+"""The options and behavior shared by the commands that can settle a return."""
+
+from abc import abstractmethod
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+import msgspec
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.orders import with_address
+from orderwright.application.commands.result import Effect
+from orderwright.application.commands.validation import one_of, positive
+from orderwright.application.submission import parse_note, parse_ship_to
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.order import OrderPlaced, Service
+from orderwright.domain.payment import RefundPromised
+from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process.returns.replacement import Replacement
+from orderwright.domain.process.returns.settlement import Terms, settle
+from orderwright.domain.process.steps.context import Changes, require_placed
+from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
+from orderwright.domain.values import Address, by_line
+
+_OPTIONS = {Resolution.REFUND: ("fee", "shipping"), Resolution.REPLACE: ("skus", "address", "replacement_id")}
+
+
+@dataclass(frozen=True, kw_only=True)
+class SettlingCommand(OrderCommand):
+    """A command that settles a return if it has a `resolution`. `SettleReturn` documents the fields."""
+
+    resolution: Resolution | None = None
+    fee: int = 0
+    shipping: bool = False
+    skus: Mapping[int, str] | None = None
+    address: Address | None = field(default=None, repr=False)
+    replacement_id: str = ""
+    earlier_refunds: EarlierRefunds | None = None
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        resolution = None if self.resolution is None else one_of(Resolution, self.resolution, "resolution")
+        for required, names in _OPTIONS.items():
+            for name in names:
+                if getattr(self, name) and resolution is not required:
+                    raise CommandRefused(f"applies only to the resolution '{required}'", field=name)
+        choice = self.earlier_refunds
+        return {
+            "resolution": resolution,
+            "fee": positive(self.fee, "fee") if self.fee else 0,
+            "skus": {positive(n, "skus"): validate_id(sku, "skus") for n, sku in (self.skus or {}).items()} or None,
+            "address": self.address and parse_ship_to(msgspec.json.encode(self.address)),
+            "replacement_id": self.replacement_id and validate_id(self.replacement_id, "replacement_id"),
+            "earlier_refunds": None if choice is None else one_of(EarlierRefunds, choice, "earlier_refunds"),
+            "note": parse_note(self.note),
+        }
+
+    def linked_orders(self, view: OrderView) -> set[str]:
+        new = {self._replacement_id(view, self._number(view))} if self.resolution is Resolution.REPLACE else set()
+        return {view.paid_order_id(), *new} - {view.order_id}
+
+    def effect(self, change: Transition) -> Effect:
+        settled, received = change.find(ReturnSettled), change.find(ReturnReceived)
+        units = settled[0].units if settled else received[0].restocked + received[0].written_off
+        shares = [share.amount for refund in change.find(RefundPromised) for share in refund.shares]
+        return Effect(
+            return_number=self._number(change.before),
+            units=with_skus(change.before, by_line(units)),
+            refunded=sum(shares[1:], shares[0]) if shares else None,
+            owed=next((refund.amount for refund in change.find(OutsideRefundApproved)), None),
+            replacement_id=next((decode_id(placed.order_id) for placed in change.find(OrderPlaced)), None),
+        )
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        number = self._number(earlier.before)
+        settled = (
+            earlier.after.returns.require(number).settlement if number in earlier.after.returns.by_number else None
+        )
+        if self.resolution is None or settled is None:
+            return self.resolution is None and not earlier.find(ReturnSettled)
+        if any(event.number != number for event in earlier.find(ReturnSettled)):
+            return False
+        return self._has_terms_of(settled, earlier.after, context)
+
+    @abstractmethod
+    def _number(self, view: OrderView, /) -> int:
+        """Return the number of the return to settle, given the order before the command."""
+
+    def _require_resolution(self) -> None:
+        if self.resolution is None:
+            raise CommandRefused(f"must be one of {', '.join(Resolution)}", field="resolution")
+
+    def _then_settle(self, before: OrderView, changes: Changes, context: CommandContext) -> Changes:
+        """Return `changes` followed by the events of the settlement, if one was requested."""
+        if self.resolution is None:
+            return changes
+        number, view = self._number(before), Transition.of(before, changes).after
+        if (settled := view.returns.require(number).settlement) and not self._has_terms_of(settled, view, context):
+            raise CommandRefused(f"a return can be settled only once ({settled.summary()})")
+        terms = Terms(
+            resolution=self.resolution,
+            fee=self.fee,
+            shipping=self.shipping,
+            earlier_refunds=self.earlier_refunds,
+            replacement=self._replacement(view, number, context) if self.resolution is Resolution.REPLACE else None,
+            by=context.actor,
+            note=context.encrypt(view, self.note),
+            at=context.now,
+        )
+        return changes + settle(view, context.linked.get(view.paid_order_id(), view), number, terms)
+
+    def _has_terms_of(self, settled: ReturnSettled, view: OrderView, context: CommandContext) -> bool:
+        if (settled.resolution, settled.fee) != (self.resolution, self.fee):
+            return False
+        if not settled.replacement_id:
+            credited = context.linked.get(view.paid_order_id(), view).returns.credits
+            own = [c for c in credited if (c.order_id, c.number) == (view.order_id, settled.number)]
+            return any(credit.shipping for credit in own) == self.shipping
+        if settled.replacement_id != self._replacement_id(view, settled.number):
+            return False
+        order = context.linked[settled.replacement_id]
+        placed, skus = require_placed(order), {units.line: units.sku for units in settled.units} | self._encoded_skus()
+        first_person = (*order.order.former_people, placed.person)[0]
+        person = context.key_store.decrypt_person(first_person) if self.address and context.key_store else None
+        return {line.number: line.sku for line in placed.lines} == skus and (
+            not person or person.ship_to == self.address
+        )
+
+    def _replacement_id(self, view: OrderView, number: int) -> str:
+        return encode_id(validate_id(self.replacement_id or f"{decode_id(view.order_id)}-R{number}", "replacement_id"))
+
+    def _encoded_skus(self) -> dict[int, str]:
+        return {line: encode_id(sku) for line, sku in (self.skus or {}).items()}
+
+    def _replacement(self, view: OrderView, number: int, context: CommandContext) -> Replacement:
+        placed = require_placed(view)
+        require_address(view, context)
+        if self.address and placed.service is Service.PICK_UP:
+            raise CommandRefused("the customer collects this order, so it has no shipping address", field="address")
+        return Replacement(
+            view=context.linked.get(self._replacement_id(view, number), view),
+            person=(with_address(view, self.address, context) if self.address else None) or placed.person,
+            country=self.address.country if self.address else placed.country,
+            skus=self._encoded_skus(),
+        )
+
+
+def require_address(view: OrderView, context: CommandContext, *, for_label: bool = False) -> None:
+    """Refuse to ship to or from a customer whose personal data was erased."""
+    if for_label and not require_placed(view).country:
+        raise CommandRefused("this pickup order has no address; the customer must bring the goods back", field="label")
+    if context.key_store and context.key_store.decrypt_person(require_placed(view).person) is None:
+        raise CommandRefused(
+            "the customer's personal data was erased, so there is no address for a replacement or a return label; "
+            "a refund is still possible"
+        )

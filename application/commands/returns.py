@@ -1,0 +1,308 @@
+"""Commands that create, review, receive and settle the returns of an open or closed order."""
+
+from collections import Counter
+from dataclasses import dataclass
+
+from orderwright.application.commands.command import (
+    CommandContext,
+    OrderCommand,
+    Transition,
+    check_warehouse,
+    with_skus,
+)
+from orderwright.application.commands.result import Effect
+from orderwright.application.commands.return_settlement import SettlingCommand, require_address
+from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.submission import parse_note
+from orderwright.domain import returns
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process import OrderView, stock_stream
+from orderwright.domain.process.returns import eligibility, restocking
+from orderwright.domain.process.steps.context import Changes, on_returns
+from orderwright.domain.returns import ReturnReason
+from orderwright.domain.values import Units, by_line
+
+
+@dataclass(frozen=True, kw_only=True)
+class CreateReturn(OrderCommand):
+    """Create a return for shipped units. The result's `effect.return_number` identifies it.
+
+    Args:
+        order_id: The shop's order ID.
+        lines: Quantities to return by line number (from 1), such as `{2: 1}`. Defaults to all returnable units.
+        reason: The customer's reason.
+        approve: Approve the return at once. Pass False for a customer's request that staff must review.
+        label: Buy a prepaid return label once the return is approved.
+        override_window: Accept the return although the return window has ended.
+        warehouse: Where the customer sends the goods. Defaults to the warehouse that shipped them.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "return"
+    records = (returns.ReturnRequested,)
+
+    lines: Lines | None = None
+    reason: ReturnReason = ReturnReason.OTHER
+    approve: bool = True
+    label: bool = False
+    override_window: bool = False
+    warehouse: str = ""
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        if self.warehouse:
+            check_warehouse(self.warehouse)
+        return {
+            "lines": checked_lines(self.lines),
+            "reason": one_of(ReturnReason, self.reason),
+            "note": parse_note(self.note),
+        }
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number, quantities, window = view.returns.next_number(), self._quantities(view), context.policy.return_window
+        late = quantities - eligibility.units_within_window(view, window, context.now)
+        requested = returns.ReturnRequested(
+            number=number,
+            units=eligibility.units_of(view, quantities),
+            reason=self.reason,
+            warehouse=context.known_warehouse(self.warehouse)
+            if self.warehouse
+            else eligibility.origin_warehouse(view, quantities),
+            late=bool(late),
+            by=context.actor,
+            note=context.encrypt(view, self.note),
+            at=context.now,
+        )
+        commands: list[returns.ReturnCommand] = [
+            returns.Open(opened=requested, available=eligibility.returnable_units(view))
+        ]
+        if self.approve:
+            approved = returns.ReturnApproved(number=number, by=context.actor, note="", at=context.now)
+            commands.append(returns.Review(decision=approved))
+        if self.label:
+            require_address(view, context, for_label=True)
+            commands.append(returns.RequestLabel(number=number, by=context.actor, at=context.now))
+        changes = on_returns(view, *commands)
+        if late and not self.override_window:
+            raise CommandRefused(
+                f"the return window of {window.days} days after delivery has ended for line {min(late)}; "
+                "staff can override the window",
+                field="override_window",
+            )
+        return changes
+
+    def effect(self, change: Transition) -> Effect:
+        view = change.before
+        return Effect(return_number=view.returns.next_number(), units=with_skus(view, self._quantities(view)))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        same_units = by_line(earlier.find(returns.ReturnRequested)[0].units) == self._quantities(earlier.before)
+        options = bool(earlier.find(returns.ReturnApproved)), bool(earlier.find(returns.ReturnLabelRequested))
+        return same_units and options == (self.approve, self.label)
+
+    def _quantities(self, view: OrderView) -> Counter[int]:
+        return by_line(as_units(self.lines)) or eligibility.returnable_units(view)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RequestReturnLabel(OrderCommand):
+    """Have a worker buy a prepaid label for a return or claim. A return has at most one label.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The return's number within the order.
+    """
+
+    operation = "return-label"
+    records = (returns.ReturnLabelRequested,)
+
+    number: int
+
+    def validate(self) -> dict[str, object]:
+        return {"number": positive(self.number, "number")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        require_address(view, context, for_label=True)
+        return on_returns(view, returns.RequestLabel(number=self.number, by=context.actor, at=context.now))
+
+    def effect(self, _change: Transition) -> Effect:
+        return Effect(return_number=self.number)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return earlier.find(returns.ReturnLabelRequested)[0].number == self.number
+
+
+@dataclass(frozen=True, kw_only=True)
+class _ReviewCommand(OrderCommand):
+    """Records a decision about a return as the event type in `records`."""
+
+    number: int
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"number": positive(self.number, "number"), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        decision = self.records[0](number=self.number, by=context.actor, note=note, at=context.now)
+        return on_returns(view, returns.Review(decision=decision))
+
+    def effect(self, change: Transition) -> Effect:
+        units = change.before.returns.require(self.number).opened.units
+        return Effect(return_number=self.number, units=with_skus(change.before, by_line(units)))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return all(event.number == self.number for event in earlier.find(self.records[0]))
+
+
+@dataclass(frozen=True, kw_only=True)
+class ApproveReturn(_ReviewCommand):
+    """Approve a requested return.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The return's number within the order.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "return-approve"
+    records = (returns.ReturnApproved,)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RejectReturn(_ReviewCommand):
+    """Reject a requested return.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The return's number within the order.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "return-reject"
+    records = (returns.ReturnRejected,)
+
+
+@dataclass(frozen=True, kw_only=True)
+class CancelReturn(_ReviewCommand):
+    """Cancel a return for which no goods have arrived. Its units can be returned again.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The return's number within the order.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "return-cancel"
+    records = (returns.ReturnCancelled,)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SettleReturn(SettlingCommand):
+    """Refund or exchange the received units, which ends the return. Units that arrive later need a new return.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The return's number within the order.
+        resolution: A refund, a free replacement order, or no compensation (required).
+        fee: Minor units to withhold from a refund.
+        shipping: Also refund the shipping cost.
+        skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
+        address: Another shipping address for the replacement.
+        replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
+        earlier_refunds: Whether earlier refunds were for these goods. Required if the order has such refunds.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "return-settle"
+    records = (returns.ReturnSettled,)
+
+    number: int
+
+    def validate(self) -> dict[str, object]:
+        self._require_resolution()
+        return {**super().validate(), "number": positive(self.number, "number")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        return self._then_settle(view, (), context)
+
+    def _number(self, _view: OrderView) -> int:
+        return self.number
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReceiveReturn(SettlingCommand):
+    """Record returned units as restocked or written off, and optionally settle the return in the same transaction.
+
+    Restocked units go to backordered orders first.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The return's number within the order.
+        restock: True puts the units back into stock, and False writes them off.
+        lines: The quantities that arrived, by line number. Defaults to all outstanding units.
+        damaged: Those of the arrived units that are written off although `restock` is true.
+        warehouse: Where the goods arrived. Defaults to the return's warehouse.
+        resolution: Also settle the return: with a refund, a free replacement order, or no compensation.
+        fee: Minor units to withhold from a refund.
+        shipping: Also refund the shipping cost.
+        skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
+        address: Another shipping address for the replacement.
+        replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
+        earlier_refunds: Whether earlier refunds were for these goods. Required if the order has such refunds.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "return-receive"
+    records = (returns.ReturnSettled, returns.ReturnReceived)
+    adds_stock = True
+
+    number: int
+    restock: bool
+    lines: Lines | None = None
+    damaged: Lines | None = None
+    warehouse: str = ""
+
+    def validate(self) -> dict[str, object]:
+        if self.warehouse:
+            check_warehouse(self.warehouse)
+        lines = {"lines": checked_lines(self.lines), "damaged": checked_lines(self.damaged or None)}
+        return {**super().validate(), **lines, "number": positive(self.number, "number")}
+
+    def stock_streams(self, view: OrderView) -> set[str]:
+        return {stock_stream(self._warehouse(view), units.sku) for units in self._split(view)[0]}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        restocked, written_off = self._split(view)
+        if excess := by_line(as_units(self.damaged)) - by_line(written_off):
+            raise CommandRefused(f"line {min(excess)} has more damaged units than arriving units", field="damaged")
+        receipt = returns.Receive(
+            number=self.number,
+            restocked=restocked,
+            written_off=written_off,
+            warehouse=context.known_warehouse(self._warehouse(view)) if restocked else self._warehouse(view),
+            by=context.actor,
+            note="" if self.resolution else context.encrypt(view, self.note),
+            at=context.now,
+        )
+        return self._then_settle(view, restocking.receive(view, receipt, context), context)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        return super().matches(earlier, context) and all(
+            event.number == self.number
+            and event.warehouse == self._warehouse(earlier.before)
+            and (event.restocked, event.written_off) == self._split(earlier.before)
+            for event in earlier.find(returns.ReturnReceived)
+        )
+
+    def _number(self, _view: OrderView) -> int:
+        return self.number
+
+    def _warehouse(self, view: OrderView) -> str:
+        return self.warehouse or view.returns.require(self.number).opened.warehouse
+
+    def _split(self, view: OrderView) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+        """Return the units to restock and the units to write off."""
+        arrived = by_line(as_units(self.lines)) or view.returns.require(self.number).outstanding()
+        sellable = arrived - by_line(as_units(self.damaged)) if self.restock else Counter[int]()
+        return eligibility.units_of(view, sellable), eligibility.units_of(view, arrived - sellable)

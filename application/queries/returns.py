@@ -1,0 +1,108 @@
+"""Query returns. The results have order IDs and SKUs as the shop spells them, and contain no personal data."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.store import EventReader
+from orderwright.application.projections.read_models import ReadModels
+from orderwright.application.queries.order_detail import order_events
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import OrderView
+from orderwright.domain.returns import Resolution, ReturnRequested, ReturnStatus
+from orderwright.domain.values import Money, by_line
+
+PAGE = 100
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReturnLine:
+    """The units of one order line in a return, and what happened to those that arrived."""
+
+    line: int
+    sku: str
+    quantity: int
+    restocked: int
+    written_off: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReturnEntry:
+    """One return or claim."""
+
+    order_id: str
+    number: int
+    status: ReturnStatus
+    reason: str
+    """A `ReturnReason`, a `ParcelProblem`, or `replacement_cancelled`."""
+    parcel: int | None
+    """The parcel of a claim."""
+    warehouse: str
+    lines: tuple[ReturnLine, ...]
+    resolution: Resolution | None
+    refunded: Money | None
+    """The refund that the settlement approved. A worker pays it afterwards."""
+    fee: int
+    replacement_id: str | None
+    carrier: str | None
+    tracking: str | None
+    """The tracking number of the return label, once it is bought."""
+    created_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReturnsQuery:
+    store: EventReader
+    models: ReadModels
+
+    def of_order(self, order_id: str) -> list[ReturnEntry]:
+        """Return an order's returns from the event store. Raises `CommandRefused` if the order does not exist."""
+        view = view_of(order_id, order_events(self.store, order_id))
+        return [return_entry(view, number) for number in view.returns.by_number]
+
+    def recent(
+        self, status: ReturnStatus | None = None, *, limit: int = 50, before: int | None = None
+    ) -> Iterator[tuple[int, ReturnEntry]]:
+        """Yield returns with their positions, latest status change first. `before` is the last position seen."""
+        while limit > 0 and (page := self.models.returns(status, before=before, limit=min(limit, PAGE))):
+            views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
+            for order_id, number, position in page:
+                entry = return_entry(views[order_id], number)
+                if status is None or status == entry.status:  # the read model may lag
+                    yield position, entry
+                    limit -= 1
+            before = page[-1][2]
+
+
+def return_entry(view: OrderView, number: int) -> ReturnEntry:
+    """Describe one return of an order. Raises `CommandRefused` if it does not exist."""
+    item = view.returns.require(number)
+    opened, settled, label = item.opened, item.settlement, item.label.purchased
+    restocked, written_off = by_line(item.restocked), by_line(item.written_off)
+    return ReturnEntry(
+        order_id=decode_id(view.order_id),
+        number=number,
+        status=item.status,
+        reason=str(opened.reason if isinstance(opened, ReturnRequested) else opened.problem or "replacement_cancelled"),
+        parcel=item.claim.parcel if item.claim else None,
+        warehouse=opened.warehouse,
+        lines=tuple(
+            ReturnLine(
+                line=units.line,
+                sku=decode_id(units.sku),
+                quantity=units.quantity,
+                restocked=restocked[units.line],
+                written_off=written_off[units.line],
+            )
+            for units in opened.units
+        ),
+        resolution=settled.resolution if settled else None,
+        refunded=settled.refunded if settled else None,
+        fee=settled.fee if settled else 0,
+        replacement_id=decode_id(settled.replacement_id) if settled and settled.replacement_id else None,
+        carrier=label.carrier if label else None,
+        tracking=label.tracking if label else None,
+        created_at=opened.at,
+    )

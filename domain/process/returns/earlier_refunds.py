@@ -1,0 +1,31 @@
+"""Find the refunds of an order that belong to no return. Any of them may have paid for goods that are returned later."""
+
+from collections import Counter
+
+from orderwright.domain.process.balance import balance, unexplained_external_refunds
+from orderwright.domain.process.capture_amounts import value_not_cancelled
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.steps.refunds import refunded_units
+from orderwright.domain.values import by_line
+
+
+def refunded_by_line(view: OrderView) -> Counter[int]:
+    """Return the quantities that operators refunded directly, by line number."""
+    credited = by_line(units for credit in view.returns.credits for units in credit.units)
+    deducted = by_line(units for settled in view.returns.settlements() for units in settled.already_refunded)
+    return refunded_units(view) - credited - deducted
+
+
+def refunded_by_amount(view: OrderView) -> int:
+    """Return the minor units that operators refunded without naming lines or shipping."""
+    gateway = [r.amount() for r in view.payment.refunds.values() if not (r.units or r.shipping or r.automatic)]
+    outside = [r.amount.amount for r in view.process.outside_refunds if not (r.units or r.shipping)]
+    return max(0, sum(gateway) + sum(outside) - sum(credit.deducted for credit in view.returns.credits))
+
+
+def refunded_at_provider(view: OrderView) -> int:
+    """Return the minor units of external refunds and lost disputes that no cancellation or overpayment explains."""
+    value = value_not_cancelled(view)
+    automatic = sum(refund.amount() for refund in view.payment.refunds.values() if refund.automatic)
+    excess = balance(view).received - view.payment.returned_credit(value.currency) - value.amount - automatic
+    return max(0, unexplained_external_refunds(view, value.currency) - max(0, excess))

@@ -1,0 +1,80 @@
+"""Create the linked order for an exchange or a reshipment.
+
+The order has a total of zero and no payment token, so no step can charge for it. Its lines keep their original numbers,
+which connects each unit with the price that the customer paid and with its personalization.
+"""
+
+from collections.abc import Mapping
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import PlaceOrder
+from orderwright.domain.personal import Sealed
+from orderwright.domain.process.order_view import OrderView, returns_stream
+from orderwright.domain.process.steps.context import Changes, on_order, require_placed
+from orderwright.domain.returns import ReplacementLinked, ReturnSettled
+from orderwright.domain.values import Money, OrderLine, by_line
+
+
+class Replacement(Struct, frozen=True, kw_only=True):
+    """The order to create. `view` is the current state under its ID, and `skus` the exchanged SKUs by line number."""
+
+    view: OrderView
+    person: Sealed
+    country: str
+    skus: Mapping[int, str] = field(default_factory=dict)
+
+
+def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
+    """Return the first events of the order that replaces the settled units of `view`."""
+    original, quantities, order_id = require_placed(view), by_line(settled.units), new.view.order_id
+    if new.view.order.placed:
+        raise CommandRefused(f"order {decode_id(order_id)} already exists; choose another ID", field="replacement_id")
+    if unknown := new.skus.keys() - quantities.keys():
+        raise CommandRefused(f"the return has no unit of line {min(unknown)} to exchange", field="skus")
+    free = Money(amount=0, currency=original.total.currency)
+    placed = replace(
+        original,
+        order_id=order_id,
+        person=new.person,
+        country=new.country,
+        lines=tuple(
+            _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku))
+            for line in original.lines
+            if quantities[line.number]
+        ),
+        shipping=free,
+        total=free,
+        tax=0,
+        discount=0,
+        fees=(),
+        settled=(),
+        payment_token="",
+        content_hash="0" * 64,  # matches no submission
+        placed_at=settled.at,
+        not_before=None,
+        ordered_at=None,
+        letters=tuple(email for email in original.letters if email != "placed"),
+    )
+    link = ReplacementLinked(
+        order_id=view.order_id, number=settled.number, paid_order_id=view.paid_order_id(), at=settled.at
+    )
+    return (*on_order(new.view, PlaceOrder(placed=placed)), (returns_stream(order_id), (link,)))
+
+
+def _free_line(line: OrderLine, quantity: int, sku: str) -> OrderLine:
+    """Discount the line in full, which preserves the value of the goods for customs declarations."""
+    return replace(
+        line,
+        sku=sku,
+        name=line.name if sku == line.sku else "",
+        quantity=quantity,
+        amount=0,
+        tax=0,
+        share=0,
+        discount=line.customs_value() * quantity // line.quantity,
+        weight_g=-(-line.weight_g * quantity // line.quantity),
+    )

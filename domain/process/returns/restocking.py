@@ -1,0 +1,24 @@
+"""Receive returned goods and put the sellable units back into stock."""
+
+from orderwright.domain import returns
+from orderwright.domain import stock as stocks
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.order_view import OrderView, stock_stream
+from orderwright.domain.process.steps.context import Changes, Context, by_sku, on_returns, on_stocks
+
+DELIVERY_PREFIX = "return "
+
+
+def delivery_id(order_id: str, number: int) -> str:
+    """Return the name of a return in the stock history. It is stored, so its format must never change."""
+    return f"{DELIVERY_PREFIX}{decode_id(order_id)}/{number}"
+
+
+def receive(view: OrderView, receipt: returns.Receive, context: Context) -> Changes:
+    """Record the receipt. Written-off units left the stock when they shipped, so they do not change it."""
+    delivery = delivery_id(view.order_id, receipt.number)
+    additions = [
+        (stock_stream(receipt.warehouse, sku), stocks.Receive(quantity=quantity, delivery=delivery, at=receipt.at))
+        for sku, quantity in sorted(by_sku(receipt.restocked).items())
+    ]
+    return on_returns(view, receipt) + on_stocks(context, additions)

@@ -1,0 +1,187 @@
+"""Settle a return with a refund or a replacement order, so that no unit is compensated twice.
+
+A replacement order has no money of its own. Refunds for its units come from the order that the customer paid for, which
+this module calls `paid`. For any other order, `paid` is the order itself.
+"""
+
+from collections import Counter
+from datetime import datetime
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from orderwright.domain import returns
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.payment import RefundReason
+from orderwright.domain.personal import Note
+from orderwright.domain.process.order_view import OrderView, extend, returns_stream
+from orderwright.domain.process.returns.earlier_refunds import (
+    refunded_at_provider,
+    refunded_by_amount,
+    refunded_by_line,
+)
+from orderwright.domain.process.returns.eligibility import shipped_units, units_of
+from orderwright.domain.process.returns.replacement import Replacement, place_replacement
+from orderwright.domain.process.steps import refunds
+from orderwright.domain.process.steps.context import Changes, on_returns, require_placed
+from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
+from orderwright.domain.values import Money, by_line
+
+
+class Terms(Struct, frozen=True, kw_only=True):
+    """An operator's settlement. `fee` (in minor units) and `shipping` apply to a refund."""
+
+    resolution: Resolution
+    fee: int = 0
+    shipping: bool = False
+    earlier_refunds: EarlierRefunds | None = None
+    replacement: Replacement | None = None
+    by: str
+    note: Note
+    at: datetime
+
+
+def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Changes:
+    """Return the events of the settlement. They can belong to two orders, and must be appended atomically."""
+    item = view.returns.require(number)
+    quantities = item.to_settle()
+    settled = ReturnSettled(
+        number=number,
+        resolution=terms.resolution,
+        units=units_of(view, quantities),
+        fee=terms.fee,
+        by=terms.by,
+        note=terms.note,
+        at=terms.at,
+    )
+    changes = on_returns(view, returns.Settle(settled=settled))
+    if not changes or terms.resolution is Resolution.NONE:
+        return changes
+    _require_known_payment(paid)
+    covered = _covered_by_earlier_refunds(view, paid, quantities, terms.earlier_refunds)
+    settled = replace(settled, units=units_of(view, quantities - covered), already_refunded=units_of(view, covered))
+    _require_uncompensated(view, quantities - covered)
+    if terms.replacement:
+        _require_replaceable(view, paid, settled, terms)
+        settled = replace(settled, replacement_id=terms.replacement.view.order_id)
+        compensation = place_replacement(view, settled, terms.replacement)
+    else:
+        credit = _credit(view, paid, settled, terms)
+        settled = replace(settled, refunded=credit.amount)
+        compensation = _refund(paid, credit, _refund_reason(item), terms)
+    return on_returns(view, returns.Settle(settled=settled)) + compensation
+
+
+def _require_known_payment(paid: OrderView) -> None:
+    if paid.payment.has_open_dispute():
+        raise CommandRefused(
+            "the payment is disputed, so a refund or replacement could compensate the customer twice; "
+            "settle after the decision (goods can be received now)"
+        )
+    if paid.payment.needs_sync():
+        raise CommandRefused("a worker must first read the payment's latest changes from the provider; try again later")
+
+
+def _covered_by_earlier_refunds(
+    view: OrderView, paid: OrderView, quantities: Counter[int], choice: EarlierRefunds | None
+) -> Counter[int]:
+    """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
+    units, amount = refunded_by_line(view) & quantities, _earlier_amount(paid)
+    if choice is None and (units or amount):
+        found = [format_units(units_of(view, units))] if units else []
+        found += [format_money(_money(paid, amount))] if amount else []
+        raise CommandRefused(
+            f"the customer already got money back ({' and '.join(found)}); choose 'deduct' if that was for these "
+            "goods, or 'ignore' if it was for something else",
+            field="earlier_refunds",
+        )
+    return units if choice is EarlierRefunds.DEDUCT else Counter()
+
+
+def _earlier_amount(paid: OrderView) -> int:
+    return refunded_by_amount(paid) + refunded_at_provider(paid)
+
+
+def _uncompensated(view: OrderView) -> Counter[int]:
+    return shipped_units(view) - refunds.refunded_units(view) - view.returns.replaced(view.order_id)
+
+
+def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
+    """A replacement order needs no check, because only its returns can compensate its units."""
+    if not view.returns.link and (excess := quantities - _uncompensated(view)):
+        raise CommandRefused(
+            f"already refunded: {format_units(units_of(view, excess))}; choose 'deduct' to settle only the rest",
+            field="earlier_refunds",
+        )
+
+
+def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
+    amount = _earlier_amount(paid)
+    not_refunded = units_of(paid, shipped_units(paid) - refunds.refunded_units(paid))
+    if not settled.units or (amount and amount >= refunds.price(paid, not_refunded)):
+        raise CommandRefused("these goods are already refunded; the customer must place a new order to get them")
+    if amount and terms.earlier_refunds is EarlierRefunds.DEDUCT and not settled.already_refunded:
+        raise CommandRefused(
+            f"{format_money(_money(view, amount))} cannot be deducted from a free replacement; "
+            "refund the rest instead, or choose 'ignore'",
+            field="earlier_refunds",
+        )
+
+
+def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> ReturnCredited:
+    placed, units = require_placed(paid), units_of(paid, by_line(settled.units))
+    shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
+    value = refunds.price(paid, units, shipping)
+    if terms.fee > value or terms.fee % placed.amount_step:
+        raise CommandRefused(
+            f"must be at most the refund of {format_money(_money(paid, value))} "
+            f"and a multiple of {format_money(_money(paid, placed.amount_step))}",
+            field="fee",
+        )
+    due, external, own = value - terms.fee, 0, 0
+    if terms.earlier_refunds is EarlierRefunds.DEDUCT:
+        external = placed.round_down(min(due, refunded_at_provider(paid)))
+        own = placed.round_down(min(due - external, refunded_by_amount(paid)))
+    return ReturnCredited(
+        order_id=view.order_id,
+        number=settled.number,
+        units=units,
+        shipping=shipping,
+        amount=_money(paid, due - external - own),
+        deducted=own,
+        deducted_external=external,
+        at=terms.at,
+    )
+
+
+def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms: Terms) -> Changes:
+    stream, quantities = returns_stream(paid.order_id), by_line(credit.units)
+    changes: Changes = ((stream, (credit,)),)
+    if not credit.amount.amount:
+        return changes
+    paid = extend(paid, stream, [credit])  # makes replaced units refundable again
+    if unpaid := quantities - refunds.refundable_units(paid):
+        raise CommandRefused(
+            f"no payment was captured for {format_units(units_of(paid, unpaid))}; wait for the capture or, if the "
+            "goods were paid elsewhere or written off, settle without a refund"
+        )
+    return changes + refunds.approve_refund(
+        paid,
+        lines=list(quantities.items()),
+        shipping=terms.shipping,
+        deduction=terms.fee + credit.deducted + credit.deducted_external,
+        reason=reason,
+        by=terms.by,
+        note="",
+        now=terms.at,
+    )
+
+
+def _refund_reason(item: returns.Return) -> RefundReason:
+    return RefundReason(item.claim.problem or RefundReason.NOT_SENT) if item.claim else RefundReason.RETURNED
+
+
+def _money(view: OrderView, amount: int) -> Money:
+    return Money(amount=amount, currency=require_placed(view).total.currency)

@@ -1,0 +1,65 @@
+"""The returns aggregate (all returns of one order): its commands, events, state and decision function."""
+
+from orderwright.domain.returns.commands import Open, Receive, RequestLabel, ReturnCommand, Review, Settle
+from orderwright.domain.returns.decider import DECIDER, decide
+from orderwright.domain.returns.events import (
+    ClaimOpened,
+    EarlierRefunds,
+    ParcelProblem,
+    ReplacementLinked,
+    Resolution,
+    ReturnApproved,
+    ReturnCancelled,
+    ReturnCredited,
+    ReturnEvent,
+    ReturnReason,
+    ReturnReceived,
+    ReturnRejected,
+    ReturnRequested,
+    ReturnSettled,
+)
+from orderwright.domain.returns.label import (
+    ReturnLabelCallNotDone,
+    ReturnLabelCallStarted,
+    ReturnLabelFailed,
+    ReturnLabelPurchased,
+    ReturnLabelRefunded,
+    ReturnLabelRequested,
+)
+from orderwright.domain.returns.state import Return, Returns, ReturnStatus, evolve, status_after
+
+__all__ = [
+    "DECIDER",
+    "ClaimOpened",
+    "EarlierRefunds",
+    "Open",
+    "ParcelProblem",
+    "Receive",
+    "ReplacementLinked",
+    "RequestLabel",
+    "Resolution",
+    "Return",
+    "ReturnApproved",
+    "ReturnCancelled",
+    "ReturnCommand",
+    "ReturnCredited",
+    "ReturnEvent",
+    "ReturnLabelCallNotDone",
+    "ReturnLabelCallStarted",
+    "ReturnLabelFailed",
+    "ReturnLabelPurchased",
+    "ReturnLabelRefunded",
+    "ReturnLabelRequested",
+    "ReturnReason",
+    "ReturnReceived",
+    "ReturnRejected",
+    "ReturnRequested",
+    "ReturnSettled",
+    "ReturnStatus",
+    "Returns",
+    "Review",
+    "Settle",
+    "decide",
+    "evolve",
+    "status_after",
+]

@@ -1,0 +1,124 @@
+"""The prepaid shipping label of a return: its events and its state."""
+
+from datetime import datetime
+from typing import Literal, assert_never
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.values import Money
+
+
+class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
+    """A return label was ordered. A worker buys it once the return is approved."""
+
+    number: int
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label for return {self.number} ordered"
+
+
+class ReturnLabelCallStarted(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier is about to be asked to sell or refund a return label. `address` is the address version."""
+
+    number: int
+    operation: Literal["buy", "refund"]
+    key: str
+    address: int
+    at: datetime
+
+    def summary(self) -> str:
+        return f"request to {self.operation} the label for return {self.number}, key {self.key}"
+
+
+class ReturnLabelPurchased(TimelineEvent, frozen=True, kw_only=True):
+    """A return label was purchased. Its file is stored under `key`."""
+
+    number: int
+    key: str
+    tracking: str
+    carrier: str
+    tracking_url: str
+    cost: Money
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label for return {self.number}: {self.carrier} {self.tracking}, costs {format_money(self.cost)}"
+
+
+class ReturnLabelRefunded(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier refunded the label of a cancelled return."""
+
+    number: int
+    key: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label for return {self.number} refunded"
+
+
+class ReturnLabelFailed(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier rejected the purchase or the refund of a return label with the error `code`."""
+
+    number: int
+    key: str
+    code: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label request for return {self.number} rejected ({self.code})"
+
+
+class ReturnLabelCallNotDone(TimelineEvent, frozen=True, kw_only=True):
+    """An operator confirmed that a return label request had no effect. The next request uses a new idempotency key."""
+
+    number: int
+    key: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"an operator confirmed that the call had no effect, key {self.key}"
+
+
+LabelEvent = (
+    ReturnLabelRequested
+    | ReturnLabelCallStarted
+    | ReturnLabelPurchased
+    | ReturnLabelRefunded
+    | ReturnLabelFailed
+    | ReturnLabelCallNotDone
+)
+
+
+class ReturnLabel(Struct, frozen=True, kw_only=True):
+    """`calls` counts the carrier calls, `open` is the one without a result, and `error` is the latest rejection."""
+
+    requested: bool = False
+    calls: int = 0
+    open: ReturnLabelCallStarted | None = None
+    purchased: ReturnLabelPurchased | None = None
+    refunded: bool = False
+    error: str = ""
+
+
+def evolve_label(label: ReturnLabel, event: LabelEvent) -> ReturnLabel:
+    """Return the state after applying `event`."""
+    match event:
+        case ReturnLabelRequested():
+            return replace(label, requested=True, error="")
+        case ReturnLabelCallStarted():
+            return replace(label, open=event, calls=label.calls + 1)
+        case ReturnLabelPurchased():
+            return replace(label, open=None, purchased=event)
+        case ReturnLabelRefunded():
+            return replace(label, open=None, refunded=True)
+        case ReturnLabelFailed():
+            return replace(label, open=None, error=event.code)
+        case ReturnLabelCallNotDone():
+            return replace(label, open=None)
+        case _:
+            assert_never(event)

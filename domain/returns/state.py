@@ -1,0 +1,155 @@
+"""The state of an order's returns, rebuilt from their events."""
+
+from collections import Counter
+from collections.abc import Mapping
+from enum import StrEnum
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.returns.events import (
+    ClaimOpened,
+    ReplacementLinked,
+    ReturnApproved,
+    ReturnCancelled,
+    ReturnCredited,
+    ReturnEvent,
+    ReturnReceived,
+    ReturnRejected,
+    ReturnRequested,
+    ReturnSettled,
+)
+from orderwright.domain.returns.label import ReturnLabel, evolve_label
+from orderwright.domain.values import Units, by_line
+
+
+class ReturnStatus(StrEnum):
+    """The status of a return. `RECEIVED` means that at least one unit has arrived."""
+
+    REQUESTED = "requested"
+    APPROVED = "approved"
+    REJECTED = "rejected"
+    CANCELLED = "cancelled"
+    RECEIVED = "received"
+    SETTLED = "settled"
+
+
+class Return(Struct, frozen=True, kw_only=True):
+    """One return or claim."""
+
+    opened: ReturnRequested | ClaimOpened
+    status: ReturnStatus
+    restocked: tuple[Units, ...] = ()
+    written_off: tuple[Units, ...] = ()
+    settlement: ReturnSettled | None = None
+    label: ReturnLabel = ReturnLabel()
+
+    @property
+    def claim(self) -> ClaimOpened | None:
+        """The opening event if this is a claim, otherwise None."""
+        return self.opened if isinstance(self.opened, ClaimOpened) else None
+
+    def is_open(self) -> bool:
+        """Return whether the return still needs a decision, goods or a settlement."""
+        return self.status in {ReturnStatus.REQUESTED, ReturnStatus.APPROVED, ReturnStatus.RECEIVED}
+
+    def received(self) -> Counter[int]:
+        """Return the quantities that arrived, by line number."""
+        return by_line(self.restocked + self.written_off)
+
+    def reserved(self) -> Counter[int]:
+        """Return the shipped quantities that no other return may include. Ending a return frees what never arrived."""
+        if self.claim:
+            return by_line(self.claim.units if self.claim.parcel else ())
+        return by_line(self.opened.units) if self.is_open() else self.received()
+
+    def outstanding(self) -> Counter[int]:
+        """Return the quantities that can still arrive."""
+        return self.reserved() - self.received()
+
+    def label_call(self) -> int:
+        """Return the ordinal of the pending or next carrier call for the label, or 0 if none is needed."""
+        label = self.label
+        if label.open:
+            return label.calls
+        if label.purchased:
+            due = self.status is ReturnStatus.CANCELLED and not label.refunded
+        else:
+            due = label.requested and self.status is not ReturnStatus.REQUESTED and bool(self.outstanding())
+        return label.calls + 1 if due and not label.error else 0
+
+    def to_settle(self) -> Counter[int]:
+        """Return the quantities that a settlement covers: all units of a claim, otherwise those that arrived."""
+        return by_line(self.claim.units) if self.claim else self.received()
+
+
+class Returns(Struct, frozen=True, kw_only=True):
+    """All returns of one order. They share one stream because their quantities limit each other.
+
+    `credits` are the refunds for returns that this order's payment covers. Only a replacement order has a `link`.
+    """
+
+    by_number: Mapping[int, Return] = field(default_factory=dict)
+    credits: tuple[ReturnCredited, ...] = ()
+    link: ReplacementLinked | None = None
+
+    def require(self, number: int) -> Return:
+        """Look up a return. Raises `CommandRefused` if it does not exist."""
+        if number not in self.by_number:
+            raise CommandRefused(f"there is no return {number} in this order; check the return number", field="number")
+        return self.by_number[number]
+
+    def next_number(self) -> int:
+        return len(self.by_number) + 1
+
+    def settlements(self) -> list[ReturnSettled]:
+        return [item.settlement for item in self.by_number.values() if item.settlement]
+
+    def claimed(self, parcel: int | None) -> Counter[int]:
+        """Return the quantities in the claims for a parcel or, with None, for cancelled replacement units."""
+        claims = [item.claim for item in self.by_number.values() if item.claim and item.claim.parcel == parcel]
+        return by_line(units for claim in claims for units in claim.units)
+
+    def replaced(self, order_id: str) -> Counter[int]:
+        """Return the quantities of this order that were replaced, unless their replacement was refunded later."""
+        replaced = by_line(units for settled in self.settlements() if settled.replacement_id for units in settled.units)
+        return replaced - by_line(units for c in self.credits if c.order_id != order_id for units in c.units)
+
+
+_STATUS_AFTER: Mapping[type, ReturnStatus] = {
+    ReturnRequested: ReturnStatus.REQUESTED,
+    ReturnApproved: ReturnStatus.APPROVED,
+    ReturnRejected: ReturnStatus.REJECTED,
+    ReturnCancelled: ReturnStatus.CANCELLED,
+    ReturnReceived: ReturnStatus.RECEIVED,
+    ReturnSettled: ReturnStatus.SETTLED,
+}
+
+
+def status_after(event: object) -> ReturnStatus | None:
+    """Return the status that an event gives its return, or None if it leaves the status unchanged."""
+    return None if isinstance(event, ReturnReceived) and event.after_settlement else _STATUS_AFTER.get(type(event))
+
+
+def evolve(returns: Returns, event: ReturnEvent) -> Returns:
+    """Return the state after applying `event`."""
+    match event:
+        case ReplacementLinked():
+            return replace(returns, link=event)
+        case ReturnCredited():
+            return replace(returns, credits=(*returns.credits, event))
+        case ReturnRequested() | ClaimOpened():
+            item = Return(opened=event, status=ReturnStatus.REQUESTED)
+        case ReturnApproved() | ReturnRejected() | ReturnCancelled():
+            item = returns.by_number[event.number]
+        case ReturnReceived(restocked=restocked, written_off=written_off):
+            item = returns.by_number[event.number]
+            item = replace(item, restocked=item.restocked + restocked, written_off=item.written_off + written_off)
+        case ReturnSettled():
+            item = replace(returns.by_number[event.number], settlement=event)
+        case _:
+            item = returns.by_number[event.number]
+            item = replace(item, label=evolve_label(item.label, event))
+    item = replace(item, status=status_after(event) or item.status)
+    return replace(returns, by_number={**returns.by_number, event.number: item})

@@ -1,0 +1,89 @@
+"""`orderwright parcels reship` and `parcels refund`: resolve a lost, damaged or returned parcel."""
+
+from functools import partial
+from typing import Annotated
+
+import typer
+
+from orderwright.domain.returns import ParcelProblem, Resolution
+from orderwright.entrypoints.cli import settlement_options as settlement
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.operator_identity import note as parse_note
+from orderwright.entrypoints.cli.orders import OrderId
+from orderwright.entrypoints.cli.parcels import Number, app
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
+
+Problem = Annotated[ParcelProblem | None, typer.Option(help="what happened, unless the carrier already reported it")]
+Affected = Annotated[
+    list[str] | None, typer.Option(help="the affected units, such as 2:1; by default the whole parcel")
+]
+Restock = Annotated[bool, typer.Option("--restock", help="the goods are back at the warehouse: put them into stock")]
+
+
+@command(app, "reship")
+def reship(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    parcel: Number = None,
+    problem: Problem = None,
+    line: Affected = None,
+    restock: Restock = False,
+    sku: settlement.Skus = None,
+    ship_to: settlement.ShipTo = None,
+    replacement_id: settlement.ReplacementId = "",
+    earlier_refunds: settlement.Earlier = None,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Send the goods of a lost, damaged or returned parcel again, in a linked order that is free of charge."""
+    from orderwright.application.commands.claims import ResolveParcel
+
+    request = ResolveParcel(
+        checked_id(order_id),
+        resolution=Resolution.REPLACE,
+        parcel=parcel,
+        problem=problem,
+        lines=parse_lines(line),
+        restock=restock,
+        skus=settlement.parse_skus(sku),
+        address=settlement.read_address(ship_to),
+        replacement_id=replacement_id,
+        earlier_refunds=earlier_refunds,
+        note=parse_note(note),
+    )
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "refund")
+def refund(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    parcel: Number = None,
+    problem: Problem = None,
+    line: Affected = None,
+    restock: Restock = False,
+    fee: settlement.Fee = None,
+    shipping: settlement.Shipping = False,
+    earlier_refunds: settlement.Earlier = None,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Refund the goods of a lost, damaged or returned parcel."""
+    from orderwright.application.commands.claims import ResolveParcel
+
+    build = partial(
+        ResolveParcel,
+        resolution=Resolution.REFUND,
+        shipping=shipping,
+        parcel=parcel,
+        problem=problem,
+        lines=parse_lines(line),
+        restock=restock,
+        earlier_refunds=earlier_refunds,
+        note=parse_note(note),
+    )
+    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)

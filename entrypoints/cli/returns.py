@@ -1,0 +1,271 @@
+"""`orderwright returns`: create, review, receive and settle returns."""
+
+from dataclasses import asdict
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.returns import ReturnReason, ReturnStatus
+from orderwright.entrypoints.cli import settlement_options as settlement
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.operator_identity import note as parse_note
+from orderwright.entrypoints.cli.orders import OrderId
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
+
+if TYPE_CHECKING:
+    from orderwright.application.queries.returns import ReturnEntry
+
+app = group("returns", "Take goods back, and refund or exchange them.")
+
+Number = Annotated[int, typer.Argument(metavar="NUMBER", help="the return's number in `returns list`", min=1)]
+COLUMNS = ["order_id", "number", "status", "reason", "goods", "received", "refunded", "replacement_id", "created_at"]
+
+
+@command(app, "list", data=True)
+def list_returns(
+    cli: Cli,
+    *,
+    order: Annotated[str | None, typer.Option(help="list only the returns of this order")] = None,
+    status: Annotated[ReturnStatus | None, typer.Option(help="list only returns with this status")] = None,
+    limit: Annotated[int, typer.Option(help="the maximum number of returns", min=1, max=100_000)] = 50,
+) -> None:
+    """List returns and parcel claims, most recent first."""
+    with cli.runtime() as runtime:
+        query = runtime.queries.returns
+        if order is None:
+            entries = [entry for _, entry in query.recent(status, limit=limit)]
+        else:
+            entries = [e for e in reversed(query.of_order(parse_id(order, "--order"))) if status in {None, e.status}]
+    rows = (_table_row(entry) if cli.output_format == "table" else asdict(entry) for entry in entries[:limit])
+    if cli.rows(rows, COLUMNS, empty="no matching returns (or the projector has not caught up yet)") == limit:
+        cli.echo(f"showing the first {limit} returns; --limit shows more")
+
+
+def _table_row(entry: "ReturnEntry") -> dict[str, Any]:
+    return asdict(entry) | {
+        "goods": [f"{line.quantity} x {line.sku}" for line in entry.lines],
+        "received": sum(line.restocked + line.written_off for line in entry.lines),
+        "refunded": entry.refunded and format_money(entry.refunded),
+    }
+
+
+@command(app, "create")
+def create(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    line: Annotated[
+        list[str] | None, typer.Option(help="units to return: 2:1 is one unit of order line 2; repeatable")
+    ] = None,
+    everything: Annotated[bool, typer.Option("--all", help="return all units that can be returned")] = False,
+    reason: Annotated[ReturnReason, typer.Option(help="the customer's reason")] = ReturnReason.OTHER,
+    requested: Annotated[bool, typer.Option("--requested", help="record a request that staff must approve")] = False,
+    label: Annotated[bool, typer.Option("--label", help="buy a prepaid return label")] = False,
+    override_window: Annotated[
+        bool, typer.Option("--override-window", help="accept it although the return window has ended")
+    ] = False,
+    warehouse: Annotated[str, typer.Option(help="where to send the goods; by default, where they shipped from")] = "",
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Create an approved return for shipped units of an open or closed order."""
+    from orderwright.application.commands.returns import CreateReturn
+
+    if bool(line) == everything:
+        raise Usage("specify what the customer returns: either --line 2:1 or --all")
+    request = CreateReturn(
+        checked_id(order_id),
+        lines=parse_lines(line),
+        reason=reason,
+        approve=not requested,
+        label=label,
+        override_window=override_window,
+        warehouse=warehouse,
+        note=parse_note(note),
+    )
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "approve")
+def approve(
+    cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
+) -> int:
+    """Approve a requested return."""
+    from orderwright.application.commands.returns import ApproveReturn
+
+    request = ApproveReturn(checked_id(order_id), number=number, note=parse_note(note))
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "reject")
+def reject(
+    cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
+) -> int:
+    """Reject a requested return."""
+    from orderwright.application.commands.returns import RejectReturn
+
+    request = RejectReturn(checked_id(order_id), number=number, note=parse_note(note))
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "cancel")
+def cancel(
+    cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
+) -> int:
+    """Cancel a return for which no goods have arrived."""
+    from orderwright.application.commands.returns import CancelReturn
+
+    request = CancelReturn(checked_id(order_id), number=number, note=parse_note(note))
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "buy-label")
+def buy_label(cli: Cli, *, order_id: OrderId, number: Number, key: Key = "", dry_run: DryRun = False) -> int:
+    """Have a worker buy a prepaid label for an existing return."""
+    from orderwright.application.commands.returns import RequestReturnLabel
+
+    return execute(cli, RequestReturnLabel(checked_id(order_id), number=number), key=key, dry_run=dry_run)
+
+
+@command(app, "label")
+def save_label(
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    number: Number,
+    output: Annotated[Path, typer.Option(help="the file to write", dir_okay=False)],
+) -> None:
+    """Save a return's label to a file. It contains the customer's address."""
+    with cli.runtime() as runtime:
+        document = runtime.queries.label_documents.of_return(checked_id(order_id), number)
+    output.touch(mode=0o600)
+    output.write_bytes(document.content)
+    cli.echo(f"wrote {output} ({document.media_type})")
+
+
+@command(app, "receive")
+def receive(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    number: Number,
+    restock: Annotated[bool, typer.Option("--restock", help="put the units back into stock")] = False,
+    write_off: Annotated[bool, typer.Option("--write-off", help="record the units as unsellable")] = False,
+    line: Annotated[
+        list[str] | None, typer.Option(help="the units that arrived, such as 2:1; by default all outstanding units")
+    ] = None,
+    damaged: Annotated[
+        list[str] | None, typer.Option(help="with --restock: arrived units to write off instead, such as 2:1")
+    ] = None,
+    warehouse: Annotated[str, typer.Option(help="where the goods arrived, if not at the return's warehouse")] = "",
+    refund: settlement.Refund = False,
+    exchange: settlement.Exchange = False,
+    no_refund: settlement.NoRefund = False,
+    fee: settlement.Fee = None,
+    shipping: settlement.Shipping = False,
+    sku: settlement.Skus = None,
+    ship_to: settlement.ShipTo = None,
+    replacement_id: settlement.ReplacementId = "",
+    earlier_refunds: settlement.Earlier = None,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Record returned goods. With --refund, --exchange or --no-refund, also settle the return."""
+    from orderwright.application.commands.returns import ReceiveReturn
+
+    if restock == write_off:
+        raise Usage("specify either --restock or --write-off; for a mix, use --restock with --damaged 2:1")
+    build = partial(
+        ReceiveReturn,
+        number=number,
+        restock=restock,
+        lines=parse_lines(line),
+        damaged=parse_lines(damaged),
+        warehouse=warehouse,
+        resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund, required=False),
+        shipping=shipping,
+        skus=settlement.parse_skus(sku),
+        address=settlement.read_address(ship_to),
+        replacement_id=replacement_id,
+        earlier_refunds=earlier_refunds,
+        note=parse_note(note),
+    )
+    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+
+
+@command(app, "settle")
+def settle(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    number: Number,
+    refund: settlement.Refund = False,
+    exchange: settlement.Exchange = False,
+    no_refund: settlement.NoRefund = False,
+    fee: settlement.Fee = None,
+    shipping: settlement.Shipping = False,
+    sku: settlement.Skus = None,
+    ship_to: settlement.ShipTo = None,
+    replacement_id: settlement.ReplacementId = "",
+    earlier_refunds: settlement.Earlier = None,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Refund or exchange the units that have arrived. This ends the return."""
+    from orderwright.application.commands.returns import SettleReturn
+
+    build = partial(
+        SettleReturn,
+        number=number,
+        resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund),
+        shipping=shipping,
+        skus=settlement.parse_skus(sku),
+        address=settlement.read_address(ship_to),
+        replacement_id=replacement_id,
+        earlier_refunds=earlier_refunds,
+        note=parse_note(note),
+    )
+    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+
+
+@command(app, "resolve-cancelled")
+def resolve_cancelled(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    refund: settlement.Refund = False,
+    exchange: settlement.Exchange = False,
+    no_refund: settlement.NoRefund = False,
+    fee: settlement.Fee = None,
+    shipping: settlement.Shipping = False,
+    sku: settlement.Skus = None,
+    ship_to: settlement.ShipTo = None,
+    replacement_id: settlement.ReplacementId = "",
+    earlier_refunds: settlement.Earlier = None,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Compensate the customer for the cancelled units of a replacement order."""
+    from orderwright.application.commands.claims import ResolveCancelledReplacement
+
+    build = partial(
+        ResolveCancelledReplacement,
+        resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund),
+        shipping=shipping,
+        skus=settlement.parse_skus(sku),
+        address=settlement.read_address(ship_to),
+        replacement_id=replacement_id,
+        earlier_refunds=earlier_refunds,
+        note=parse_note(note),
+    )
+    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)

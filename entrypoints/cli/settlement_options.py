@@ -1,0 +1,70 @@
+"""Options shared by the CLI commands that refund or replace goods."""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.domain.returns.events import EarlierRefunds, Resolution
+from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.write_command_options import read_input, report
+
+if TYPE_CHECKING:
+    from orderwright.application.commands.command import OrderCommand
+    from orderwright.domain.values import Address
+
+Refund = Annotated[bool, typer.Option("--refund", help="refund what the customer paid for the units")]
+Exchange = Annotated[bool, typer.Option("--exchange", help="send replacements in a linked order, free of charge")]
+NoRefund = Annotated[bool, typer.Option("--no-refund", help="settle without a refund or a replacement")]
+Fee = Annotated[str | None, typer.Option(help="amount to withhold from the refund: 5.00, or 500 in minor units")]
+Shipping = Annotated[bool, typer.Option("--shipping", help="also refund the shipping charge")]
+Skus = Annotated[
+    list[str] | None, typer.Option("--sku", help="another SKU to send: 2:CUP-L replaces order line 2; repeatable")
+]
+ShipTo = Annotated[Path | None, typer.Option(help="JSON file with the replacement's address; - is standard input")]
+ReplacementId = Annotated[str, typer.Option(help="the replacement's order ID; by default ORDER-R1 for return 1")]
+Earlier = Annotated[
+    EarlierRefunds | None, typer.Option(help="deduct if the order's earlier refunds were for these goods, else ignore")
+]
+
+
+def parse_resolution(*, refund: bool, exchange: bool, no_refund: bool, required: bool = True) -> Resolution | None:
+    flags = {Resolution.REFUND: refund, Resolution.REPLACE: exchange, Resolution.NONE: no_refund}
+    chosen = [resolution for resolution, is_set in flags.items() if is_set]
+    if len(chosen) > 1 or (required and not chosen):
+        raise Usage("specify one of --refund, --exchange and --no-refund")
+    return chosen[0] if chosen else None
+
+
+def parse_skus(options: list[str] | None) -> dict[int, str]:
+    skus = {}
+    for text in options or ():
+        line, _, sku = text.partition(":")
+        if not (line.isdecimal() and sku) or int(line) in skus:
+            raise Usage(f"--sku {text}: write 2:CUP-L to send CUP-L for order line 2, and name each line only once")
+        skus[int(line)] = sku
+    return skus
+
+
+def read_address(path: Path | None) -> "Address | None":
+    from orderwright.application.submission import parse_ship_to
+
+    return None if path is None else parse_ship_to(read_input(path))
+
+
+def execute_with_fee(
+    cli: Cli, build: Callable[..., "OrderCommand"], order_id: str, fee: str | None, *, key: str, dry_run: bool
+) -> int:
+    """Parse the fee in the order's currency, run `build(order_id, fee=...)`, and return the exit code."""
+    from orderwright.application.submission import parse_amount
+
+    encoded = parse_id(order_id, "ORDER")
+    with cli.runtime() as runtime:
+        handler = runtime.handler(dry_run=dry_run)
+        request = build(order_id, fee=0 if fee is None else parse_amount(fee, handler.currency(encoded), "--fee"))
+        result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
+    return report(cli, request.order_id, result, dry_run=dry_run)

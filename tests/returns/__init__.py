@@ -1,0 +1,1 @@
+"""Returns, exchanges and reshipments, tested through the real commands and worker."""

@@ -1,0 +1,99 @@
+"""A single-threaded pipeline in memory. Its order `o1` has 3 cups (EUR 10), a pot (EUR 30) and shipping (EUR 4.99)."""
+
+import json
+from dataclasses import replace
+from datetime import timedelta
+
+from msgspec import structs, to_builtins
+
+from orderwright import commands as c
+from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.process import Policy
+from orderwright.domain.process.attention import order_items
+from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.infrastructure.serialization.codec import encode
+from tests.checker import inventory
+from tests.checker.event_schemas import SHAPES, schema_errors
+from tests.checker.evidence import Evidence
+from tests.checker.refunds import refunds_are_exact
+from tests.checker.returns import returns_are_exact
+from tests.checker.state_machines import stream_violations
+from tests.domain.examples import an_order
+from tests.support.faulty_stores import FaultyMemory
+from tests.support.shop import RecordingGateway, Shop, order_placed_request, step_once
+
+WAREHOUSES = ("north", "south")
+
+
+class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
+    """Staff ship the parcels with an untracked carrier, so a test decides when and whether they arrive."""
+
+    def __init__(self):
+        super().__init__(FaultyMemory(), RecordingGateway())
+        self.policy = Policy(sender="person")
+        self.handler = replace(self.handler, policy=self.policy, warehouses=WAREHOUSES, key_store=self.world.key_store)
+        self.worker(lease=timedelta(days=9999), warehouses=tuple(Warehouse(id=name) for name in WAREHOUSES))
+
+    def submit(self, order_id="o1", **changes):
+        placed = structs.replace(an_order(order_id=order_id), **changes)
+        self.store.append([order_placed_request(placed, self.store, self.policy)])
+        self.work()
+
+    def do(self, command, **options):
+        result = self.handler.execute(command, actor="staff", **options)
+        self.work()
+        return result
+
+    def work(self):
+        """Run the worker until no job is due within a second."""
+        for _ in range(200):
+            self.store.clock.advance(timedelta(seconds=1))
+            now, jobs = self.store.now(), [job for job in self.store.runs() if job.state != "dead"]
+            if not (due := {job.key.order_id for job in jobs if job.state == "running" or job.due_at <= now}):
+                return
+            self.wake(self.workers[0], *sorted(due))
+            step_once(self.workers[0])
+        raise AssertionError(f"loop: {jobs}")
+
+    def ship(self, order_id="o1", outcome="delivered", lines=None):
+        for number, parcel in self.view(order_id).fulfillments.items():
+            if parcel.picking:
+                self.do(c.ShipParcel(order_id, parcel=number, tracking=f"T{self.store.head()}", lines=lines))
+                if outcome:
+                    self.do(c.RecordDelivery(order_id, parcel=number, outcome=outcome))
+
+    def take_back(self, order_id, lines, resolution="refund", **terms):
+        number = self.do(c.CreateReturn(order_id, lines=lines)).effect.return_number
+        return self.do(c.ReceiveReturn(order_id, number=number, restock=True, resolution=resolution, **terms)).effect
+
+    def items(self, order_id="o1"):
+        return [item.key for item in order_items(self.view(order_id))]
+
+    def ledger(self, table):
+        """Return the rows of a table of the simulated services."""
+        sql = self.world.services.simulator.ledger.sql
+        columns = [name for (name,) in sql(f"SELECT name FROM pragma_table_info('{table}')")]
+        return [dict(zip(columns, row, strict=True)) for row in sql(f"SELECT * FROM {table}")]
+
+    def amounts(self, table):
+        return [row["amount"] for row in self.ledger(table)]
+
+    def violations(self):
+        """Return the findings of the independent checker and of reconciliation."""
+        events = []
+        for row in self.store.read_all(after=0, limit=100_000):
+            name, schema, data = encode(row.event)
+            stored = {"type": name, "schema": schema, "data": json.loads(data), "meta": to_builtins(row.meta)}
+            events.append(
+                {"position": row.position, "stream": row.stream, "version": row.version, "recorded_at": "", **stored}
+            )
+        evidence = Evidence({"events": events}, {table: self.ledger(table) for table in ("captures", "refunds")})
+        found = [text for _, text in returns_are_exact(evidence)]
+        found += [f"refunds: {text}" for _, text in refunds_are_exact(evidence)]
+        for check in (inventory.stock_is_conserved, inventory.allocations_match_orders):
+            found += [f"stock: {text}" for _, text in check(evidence)]
+        for stream, history in evidence.streams.items():
+            if stream.startswith("returns-"):
+                found += [f"lifecycle: {text}" for text in stream_violations(stream, history)]
+                found += [f"schema: {text}" for e in history for text in schema_errors(e.data, SHAPES[e.type])]
+        return found + [f"reconcile: {difference.kind}" for difference in reconcile_stock(self.store)]

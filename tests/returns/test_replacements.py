@@ -1,0 +1,88 @@
+"""Exchanges and reshipments, and what can happen to their linked orders."""
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright import commands as c
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.outside import BuyLabel
+from tests.domain.examples import OSLO, eur
+
+RESHIP = c.ResolveParcel("o1", resolution="replace")
+
+
+def test_a_lost_parcel_is_reshipped_once_and_not_charged_again(lost):
+    assert lost.items() == ["parcel-1"]
+    assert lost.do(RESHIP).effect.replacement_id == "o1-R1"
+    lost.ship("o1-R1")
+    assert lost.closed("o1-R1")
+    assert (lost.items(), lost.amounts("authorizations"), lost.amounts("captures")) == ([], [4499], [4499])
+    for again in (RESHIP, c.RefundOrder("o1"), c.RefundOrder("o1", lines={2: 1}), c.CreateReturn("o1")):
+        with pytest.raises(CommandRefused):
+            lost.do(again)
+
+
+def test_a_replacement_declares_the_value_of_its_goods(lost):
+    lost.do(RESHIP)
+    original, replacement = (request.items for request, _ in lost.world.requests(BuyLabel))
+    assert replacement == original
+
+
+def test_a_lost_parcel_that_turns_up_is_restocked_without_more_compensation(lost):
+    lost.do(RESHIP)
+    with pytest.raises(CommandRefused, match="settled only once"):
+        lost.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="refund"))
+    lost.do(c.ReceiveReturn("o1", number=1, restock=True))
+    assert (lost.stock().on_hand, lost.amounts("refunds"), lost.items()) == (6, [], [])
+
+
+def test_a_returned_exchange_is_refunded_from_the_original_payment(delivered):
+    delivered.receive("kettle", 1)
+    delivered.take_back("o1", {2: 1}, "replace", skus={2: "kettle"})
+    delivered.ship("o1-R1")
+    assert delivered.stock("kettle").on_hand == 0
+    assert delivered.take_back("o1-R1", None).refunded == eur(3000)
+    assert [(row["order_id"], row["amount"]) for row in delivered.ledger("refunds")] == [("o1", 3000)]
+    assert delivered.stock("kettle").on_hand == 1
+
+
+def test_a_replacement_that_is_lost_and_then_cancelled_is_listed_until_it_is_refunded(lost):
+    lost.do(RESHIP)
+    lost.ship("o1-R1", "lost")
+    assert lost.items("o1-R1") == ["parcel-1"]
+    lost.do(c.ResolveParcel("o1-R1", resolution="replace", replacement_id="third"))
+    lost.do(c.CancelOrder("third"))
+    assert lost.items("third") == ["replacement-cancelled"]
+    lost.do(c.ResolveCancelledReplacement("third", resolution="refund", shipping=True))
+    assert (lost.items("third"), lost.amounts("refunds")) == ([], [4499])
+
+
+def test_a_parcel_returned_to_the_sender_is_restocked_and_reshipped_to_a_new_address(stocked):
+    stocked.submit()
+    stocked.ship(outcome=None)
+    address = replace(OSLO, country="SE")
+    stocked.do(c.ResolveParcel("o1", resolution="replace", problem="returned", restock=True, address=address))
+    placed = stocked.view("o1-R1").order.placed
+    assert (placed.country, stocked.world.key_store.decrypt_person(placed.person).ship_to) == ("SE", address)
+    assert (stocked.view("o1").order.closed, stocked.stock().on_hand) == ("undelivered", 6)
+
+
+@pytest.mark.parametrize("taken", ["o1", "o2"])
+def test_a_replacement_cannot_take_the_id_of_an_order(lost, taken):
+    lost.submit("o2")
+    with pytest.raises(CommandRefused, match="already exists"):
+        lost.do(c.ResolveParcel("o1", resolution="replace", replacement_id=taken))
+
+
+def test_refunded_goods_are_not_replaced(lost):
+    lost.do(c.RefundOrder("o1"))
+    with pytest.raises(CommandRefused, match="already refunded"):
+        lost.do(c.ResolveParcel("o1", resolution="replace", earlier_refunds="ignore"))
+
+
+def test_an_erased_customer_gets_a_refund_but_no_replacement(lost, monkeypatch):
+    monkeypatch.setattr(lost.world.key_store, "decrypt_person", lambda _person: None)
+    with pytest.raises(CommandRefused, match="erased"):
+        lost.do(RESHIP)
+    lost.do(c.ResolveParcel("o1", resolution="refund"))
+    assert lost.amounts("refunds") == [4000]
