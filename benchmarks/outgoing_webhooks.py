@@ -19,9 +19,8 @@ import psycopg
 from benchmarks.deployed import PROCESSES, Deployment, Result, deploy
 from tests.waiting import await_that
 
-ALL_DELIVERED = """
-    SELECT count(*) = (SELECT count(*) FROM events WHERE type = 'HandedOver')
-    FROM outgoing_webhook_deliveries WHERE state = 'delivered'"""
+SHIPPED = "SELECT count(*) FROM events WHERE type = 'HandedOver'"
+DELIVERED = "SELECT count(*) FROM outgoing_webhook_deliveries WHERE state = 'delivered'"
 ELAPSED_S = """
     SELECT extract(epoch FROM max(attempted_at) - (SELECT min(recorded_at) FROM events WHERE type = 'OrderPlaced'))::float
     FROM outgoing_webhook_deliveries"""
@@ -46,7 +45,8 @@ def measure(deployment: Deployment) -> Result:
         result = pipeline.process_orders()
         if not deployment.setup:
             return result
-        await_that(lambda: connection.execute(ALL_DELIVERED).fetchone() == (True,), within_s=300)
+        shipped = connection.execute(SHIPPED).fetchone()
+        await_that(lambda: connection.execute(DELIVERED).fetchone() == shipped, within_s=300)
         [(elapsed_s,)] = connection.execute(ELAPSED_S)
         return replace(result, orders_per_s=min(result.orders_per_s, deployment.orders / elapsed_s))
 

@@ -23,7 +23,8 @@ class EventType:
     """A webhook event type.
 
     `build` receives one of the `sources` and the `OrderView` just after it, or the current `Stock` for a stock event.
-    It returns the payload, or None to send nothing. The reference is generated from its return annotation.
+    For speed, the view covers only the order's main stream and the event's own stream. `build` returns the payload, or
+    None to send nothing. The reference is generated from its return annotation.
     """
 
     name: str

@@ -14,6 +14,7 @@ from orderwright.application.feed.envelope import from_recorded
 from orderwright.application.outgoing_webhooks.event_types import EventType
 from orderwright.application.ports.outgoing_webhooks import Message
 from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
+from orderwright.domain.process import order_stream
 
 VERSION = 1
 
@@ -44,13 +45,13 @@ class MessageBuilder:
         if not events:
             return
         histories = defaultdict(list)
-        for recorded in self._events.read_orders(list({_order_id(recorded) for recorded in events})):
-            histories[_order_id(recorded)].append(recorded)
+        for past in self._events.read({stream: 0 for recorded in events for stream in _streams(recorded)}):
+            histories[past.stream].append(past)
         for recorded in events:
-            order_id = _order_id(recorded)
+            history = (past for stream in _streams(recorded) for past in histories[stream])
             yield (
                 recorded,
-                view_of(order_id, [past for past in histories[order_id] if past.position <= recorded.position]),
+                view_of(_order_id(recorded), [past for past in history if past.position <= recorded.position]),
             )
 
     def _with_stock(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
@@ -76,6 +77,10 @@ def _body(name: str, at: datetime, sequence: int, data: object) -> str:
 
 def _is_stock(recorded: RecordedEvent) -> bool:
     return recorded.stream.startswith("stock-")
+
+
+def _streams(recorded: RecordedEvent) -> list[str]:
+    return list(dict.fromkeys([order_stream(_order_id(recorded)), recorded.stream]))
 
 
 def _order_id(recorded: RecordedEvent) -> str:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import msgspec
 import typer
 
+from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
@@ -38,6 +39,7 @@ def webhook_sender(
         with cli.runtime() as runtime:
             runtime.outgoing_webhooks.sender().run_until_idle()
         return 0
+    tune_gc()
     return serve(
         cli,
         "webhook-sender",
