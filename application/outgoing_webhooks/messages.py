@@ -14,7 +14,7 @@ from orderwright.application.feed.envelope import from_recorded
 from orderwright.application.outgoing_webhooks.event_types import EventType
 from orderwright.application.ports.outgoing_webhooks import Message
 from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
-from orderwright.domain.process import order_stream
+from orderwright.domain.process.order_view import order_id_of, order_stream
 
 VERSION = 1
 
@@ -84,4 +84,4 @@ def _streams(recorded: RecordedEvent) -> list[str]:
 
 
 def _order_id(recorded: RecordedEvent) -> str:
-    return recorded.stream.partition("-")[2].partition("+")[0]
+    return order_id_of(recorded.stream) or ""
