@@ -62,6 +62,10 @@ class Projections:
         projector = projections.PostgresProjector(self._dsn, self._select(None), guard=leases.table.guard)
         return Projector(projector, PartitionBalancer(leases, "projector", projector.names), heartbeat, listener)
 
+    def projector_without_leases(self) -> projections.PostgresProjector:
+        """Build a projector that updates all partitions each time the caller advances it."""
+        return projections.PostgresProjector(self._dsn, self._select(None))
+
     def replay(
         self,
         names: Iterable[str] | None,

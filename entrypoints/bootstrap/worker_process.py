@@ -116,7 +116,7 @@ class WorkerRole:
         inbox: "InboxProcessor | None" = None,
     ) -> None:
         self._inbox = inbox
-        self._worker = worker
+        self.worker = worker
         self._consumer = consumer
         self._wake_up_sender = wake_up_sender
         self._unknown_orders = unknown_orders
@@ -126,12 +126,12 @@ class WorkerRole:
         """Run until `stop`, consuming wake-ups until the worker has drained. Return whether it drained in time."""
         tune_gc()
         self._unknown_orders.start()
-        self._wake_up_sender.start(self._worker.fail)
+        self._wake_up_sender.start(self.worker.fail)
         self._consumer.start(self._on_message)
         if self._inbox:
             self._inbox.start()
         try:
-            return self._worker.run()
+            return self.worker.run()
         finally:
             if self._inbox:
                 self._inbox.stop()
@@ -142,11 +142,11 @@ class WorkerRole:
 
     def stop(self) -> None:
         """Request a graceful shutdown. Safe to call from a signal handler."""
-        self._worker.stop()
+        self.worker.stop()
 
     def _on_message(self, inbound: Inbound) -> None:
         batch = decode_wakeups(inbound.body)
         if batch.step not in set(Step):
             raise UndecodableMessage(f"step {batch.step!r} is unknown to this version of Orderwright")
         on_no_jobs = lambda: self._unknown_orders.submit(inbound, batch.orders)  # noqa: E731 - a small callback
-        self._worker.mailbox.put(WakeUp(batch.orders, inbound.ack, on_no_jobs))
+        self.worker.mailbox.put(WakeUp(batch.orders, inbound.ack, on_no_jobs))

@@ -1,4 +1,7 @@
-"""Test a projection without a database: given events, expect rows."""
+"""Test an application against the real pipeline, or a projection without a database.
+
+This module is also a pytest plugin. PYTEST_DONT_REWRITE lets a `conftest.py` import it without a warning.
+"""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
@@ -14,8 +17,11 @@ from orderwright.application.projections.projection import Projection, instantia
 from orderwright.application.projections.table import Key, Table
 from orderwright.domain.event import Event
 from orderwright.domain.values import Money
+from orderwright.entrypoints.testing.pipeline import Pipeline
 
-__all__ = ["make_event", "project"]
+__all__ = ["Pipeline", "make_event", "project"]
+
+pytest_plugins = ["orderwright.entrypoints.testing.fixtures"]
 
 E = TypeVar("E", bound=Struct)
 _TIME = datetime(2026, 1, 1, tzinfo=UTC)

@@ -13,9 +13,9 @@ from hashlib import sha256
 import structlog
 
 from orderwright.application.intake.accept import Refused
+from orderwright.application.intake.outbox import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.application.ports.messaging import INTAKE_QUEUE
-from orderwright.application.ports.outbox import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.submission import Refusal, parse_order
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import IntakeClosed, StoreUnavailable

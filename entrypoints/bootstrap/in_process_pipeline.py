@@ -1,0 +1,86 @@
+"""Build an outbox forwarder, a worker and a projector that run one iteration at a time, with fake services."""
+
+from contextlib import ExitStack
+from dataclasses import replace
+from datetime import timedelta
+
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.jobs import Step
+from orderwright.entrypoints.bootstrap import processes
+from orderwright.entrypoints.bootstrap.adapter_selection import Services
+from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
+from orderwright.infrastructure.gateways.router import GatewayRouter
+from orderwright.workers.step_worker.mailbox import WakeUp
+
+REQUIRED_SETTINGS = {
+    "accept_data_loss": True,
+    "call_threads": 0,
+    "lease_s": 86_400,  # no thread renews the lease
+    "backoff_s": 0.001,
+    "backoff_cap_s": 0.001,
+    "retries": {},
+    "breaker_minimum_calls": 100_000,
+}
+DUE_WITHIN = timedelta(seconds=2)
+"""The pipeline waits for jobs that are due this soon, such as retries. Later jobs count as timers."""
+_SERVICE_SETTINGS = {f"{name}_service" for name in ("payment", "carrier", "warehouse", "risk", "mail")}
+_OFFLINE_SERVICES = {"", "manual", "none", "rules"}
+
+
+class InProcessPipeline:
+    """Processes orders in the calling thread. The runtime must have `REQUIRED_SETTINGS`, and closes the pipeline."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.services = InProcessServices()
+        runtime.on_close(self.services.simulator.ledger.close)
+        self.services.behave(
+            drop_offs=runtime.settings.warehouse_service == "manual", one_capture=runtime.settings.one_capture
+        )
+        self._worker = processes.step_worker(runtime, gateways=self._gateways(runtime)).worker
+        runtime.on_close(self._worker.calls.close)
+        self._store = runtime.storage.store()
+        self._forwarder = processes.outbox_forwarder(runtime)
+        projections = runtime.storage.projections()
+        projections.install()
+        self._projector = projections.projector_without_leases()
+        runtime.on_close(self._projector.close)
+
+    def run_once(self, paused: frozenset[Step]) -> str:
+        """Do some of the due work and describe it. Return an empty string if the pipeline is idle."""
+        if self._forwarder and self._forwarder.forward_batch():
+            return "the outbox"
+        return self._run_jobs(paused) or self._project()
+
+    def _run_jobs(self, paused: frozenset[Step]) -> str:
+        jobs = [job for job in self._store.runs() if job.state != "dead" and job.key.step not in paused]
+        soon = self._store.now() + DUE_WITHIN
+        if not (due := [job for job in jobs if job.due_at <= soon]):
+            return ""
+        loop = self._worker.loop
+        loop.apply_settings(replace(loop.settings, paused=paused))
+        self._worker.mailbox.put(WakeUp(sorted({job.key.order_id for job in due}), lambda: None))
+        loop.run_once()
+        key, error = due[0].key, due[0].last_error
+        return f"the {key.step} job of order {decode_id(key.order_id)}" + (f" ({error})" if error else "")
+
+    def _project(self) -> str:
+        result = self._projector.advance()
+        for stopped in result.stopped:
+            raise AssertionError(f"the projection {stopped.name} failed: {stopped.reason}")
+        return "the projections" if result.more or result.held_back else ""
+
+    def _gateways(self, runtime: Runtime) -> GatewayRouter:
+        """Use the fake services, except where the settings select a built-in adapter that makes no calls."""
+        settings, fakes = runtime.settings, self.services
+        for name, value in settings:
+            if name in _SERVICE_SETTINGS and value not in _OFFLINE_SERVICES:
+                raise Misconfigured(f"the test pipeline never calls external services; remove the setting {name}")
+        built_in = Services(settings, ExitStack())
+        return replace(
+            fakes.gateways(),
+            risk=built_in.risk() if settings.risk_service else fakes.risk,
+            carrier=built_in.carrier() if settings.carrier_service else fakes.carrier,
+            mail=built_in.notifier() if settings.mail_service else fakes.mail,
+        )

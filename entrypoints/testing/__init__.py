@@ -1,0 +1,1 @@
+"""The pytest plugin that runs the pipeline inside the tests of a shop's application."""

@@ -1,0 +1,72 @@
+"""The pytest fixtures that `pytest_plugins = ["orderwright.testing"]` enables."""
+
+import json
+import os
+from collections.abc import Iterator, Mapping
+
+import pytest
+
+from orderwright.application.settings.startup_settings import PREFIX, load
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.in_process_pipeline import REQUIRED_SETTINGS
+from orderwright.entrypoints.bootstrap.temporary_databases import (
+    template_database,
+    temporary_database,
+    temporary_server,
+)
+from orderwright.entrypoints.testing.pipeline import Pipeline
+
+
+@pytest.fixture(scope="session")
+def orderwright_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """The PostgreSQL server for test databases: ORDERWRIGHT_TEST_DATABASE_URL, or else an embedded server."""
+    if url := os.environ.get("ORDERWRIGHT_TEST_DATABASE_URL"):
+        yield url
+    else:
+        with temporary_server(tmp_path_factory.mktemp("orderwright-postgres")) as dsn:
+            yield dsn
+
+
+@pytest.fixture(scope="session")
+def orderwright_template(orderwright_server: str) -> Iterator[str]:
+    """The name of the migrated database that each test copies."""
+    with template_database(orderwright_server) as name:
+        yield name
+
+
+@pytest.fixture
+def orderwright_settings() -> Mapping[str, object]:
+    """The settings of the test pipeline. Override this fixture to set warehouses, business rules or an outbox."""
+    return {}
+
+
+@pytest.fixture
+def orderwright_pipeline(
+    orderwright_server: str,
+    orderwright_template: str,
+    orderwright_settings: Mapping[str, object],
+    tmp_path_factory: pytest.TempPathFactory,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Iterator[Pipeline]:
+    """The real pipeline on an empty database, with fake services. `Client.connect()` also reaches it."""
+    directory = tmp_path_factory.mktemp("orderwright")
+    config = directory / "orderwright.toml"
+    for name in list(os.environ):
+        if name.startswith(PREFIX) and not name.startswith(f"{PREFIX}TEST_"):
+            monkeypatch.delenv(name)
+    with temporary_database(orderwright_server, orderwright_template) as url:
+        values = {**orderwright_settings, **REQUIRED_SETTINGS, "database_url": url, "data_dir": directory}
+        lines = [f"{name} = {_toml(value)}\n" for name, value in values.items() if value is not None]
+        config.write_text("".join(lines), encoding="utf-8")
+        monkeypatch.setenv(f"{PREFIX}CONFIG", str(config))
+        monkeypatch.setenv(f"{PREFIX}DATABASE_URL", url)  # takes precedence over the application's DATABASE_URL
+        with Runtime(load(environment={}, file=config)[0]) as runtime:
+            yield Pipeline(runtime)
+
+
+def _toml(value: object) -> str:
+    if isinstance(value, Mapping):
+        return "{" + ", ".join(f"{_toml(key)} = {_toml(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, list | tuple):
+        return "[" + ", ".join(map(_toml, value)) + "]"
+    return json.dumps(value, ensure_ascii=False, default=os.fspath)
