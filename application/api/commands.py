@@ -8,11 +8,10 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct, convert, structs, to_builtins
 
 from orderwright.application.api.context import Context
-from orderwright.application.api.operation import MAX_INTEGER, Id, Number, stored_id
+from orderwright.application.api.operation import MAX_INTEGER, Id, Number
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines
-from orderwright.domain.errors import NotFound
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address
 
@@ -85,8 +84,6 @@ def command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
                 values[name] = tuple(map(structs.astuple, value))
             elif fields[name].annotation in _JSON_TYPES:  # a strict subclass would not equal the stored value
                 values[name] = convert(to_builtins(value), fields[name].annotation)
-        if "order_id" in values and not context.backend.store.read_orders([stored_id(values["order_id"], "order_id")]):
-            raise NotFound(f"there is no order {values['order_id']}")
         handler = context.backend.handler()
         result = handler.execute(kind(**values), actor=context.actor, key=context.key, dry_run=dry_run)
         return CommandResponse(

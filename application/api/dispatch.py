@@ -15,7 +15,7 @@ from msgspec import json, structs
 from orderwright.application.api.commands import CommandResponse
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Operation, Request
-from orderwright.application.api.scopes import Scope
+from orderwright.application.api.scopes import ARGUMENT_SCOPES, Scope
 from orderwright.application.commands.result import KeyConflict, Status
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import MAX_ID_LENGTH
@@ -27,8 +27,9 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
     context.require(operation.scope)
     check_key(context.key)
     arguments = operation.decode(request)
-    if arguments.get("personal_data"):
-        context.require(Scope.PERSONAL_DATA)
+    for name, scope in ARGUMENT_SCOPES.items():
+        if arguments.get(name):
+            context.require(scope)
     if context.key and not arguments.get("dry_run"):
         return _run_once(operation, context, request, arguments)
     return operation.function(context, **arguments)

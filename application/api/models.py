@@ -1,13 +1,14 @@
 """The results that `Client` and the HTTP API return.
 
 IDs are as the shop wrote them, and amounts are in minor units. A new field needs a default, so that a client can read
-the responses of an older server. Statuses are strings, so that it can read those of a newer one.
+the responses of an older server. Order and parcel statuses are strings, so that a newer server can add some.
 """
 
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Generic, TypeVar
 
+from orderwright.application.queries.returns import ReturnEntry
 from orderwright.domain.values import Address, Units
 
 T = TypeVar("T")
@@ -95,6 +96,9 @@ class Order:
     refunded: int
     lines: tuple[OrderLine, ...]
     parcels: tuple[Parcel, ...]
+    returns: tuple[ReturnEntry, ...]
+    replacement_for: str | None
+    """The order that this one replaces, if Orderwright created it for an exchange or a reshipment."""
     placed_at: datetime
     updated_at: datetime
     position: int

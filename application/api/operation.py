@@ -4,6 +4,7 @@ import inspect
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from enum import StrEnum
 from functools import cached_property
 from types import NoneType
 from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin
@@ -131,7 +132,8 @@ class Operation:
             place = "query parameters" if self.method == "GET" else "body fields"
             reason = "has an unknown field; " + ("see openapi.json" if field else f"the {place} are: {known}")
         elif not reason.startswith(("Expected", "Invalid RFC3339")):
-            reason = "is not an allowed value; see openapi.json"
+            choices = _choices(self.arguments[field]) if field in self.arguments else ""
+            reason = f"must be one of {choices}" if choices else "is not an allowed value; see openapi.json"
         return FieldError(field=field or "request", reason=reason[0].lower() + reason[1:])
 
 
@@ -150,6 +152,13 @@ def _from_text(value: object) -> object:
     if isinstance(value, str) and re.fullmatch(r"true|false|0|-?[1-9][0-9]{0,17}", value.lower()):
         return msgspec.json.decode(value.lower())
     return value
+
+
+def _choices(argument: inspect.Parameter) -> str:
+    kind = _struct_field(argument)[1]
+    if get_origin(kind) is Literal:
+        return ", ".join(map(str, get_args(kind)))
+    return ", ".join(kind) if isinstance(kind, type) and issubclass(kind, StrEnum) else ""
 
 
 def _struct_field(argument: inspect.Parameter) -> tuple[str, Any, Any]:

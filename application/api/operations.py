@@ -3,6 +3,7 @@
 from orderwright.application.api import dead_letters, events, labels, orders, stock, submission
 from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
+from orderwright.application.api.returns import get_return, list_returns
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands import attention, claims, parcels, payments, returns, shop_changes
 from orderwright.application.commands import orders as order_commands
@@ -22,6 +23,9 @@ _TABLE = (
     Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, orders.get_parcel),
     Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, labels.get_parcel_label),
     Operation("GET", "/parcels", Scope.READ, orders.list_parcels),
+    Operation("GET", "/orders/{order_id}/returns/{number}", Scope.READ, get_return),
+    Operation("GET", "/orders/{order_id}/returns/{number}/label", Scope.PERSONAL_DATA, labels.get_return_label),
+    Operation("GET", "/returns", Scope.READ, list_returns),
     Operation("GET", "/stock", Scope.READ, stock.list_stock),
     Operation("GET", "/stock/{sku}", Scope.READ, stock.get_stock),
     Operation("GET", "/events", Scope.READ, events.list_events),
@@ -42,7 +46,7 @@ _TABLE = (
     _command(returns.RejectReturn, "/orders/{order_id}/reject-return", Scope.ORDERS),
     _command(returns.CancelReturn, "/orders/{order_id}/cancel-return", Scope.ORDERS),
     _command(returns.RequestReturnLabel, "/orders/{order_id}/request-return-label", Scope.ORDERS),
-    _command(returns.ReceiveReturn, "/orders/{order_id}/receive-return", Scope.PAYMENTS),  # can also refund
+    _command(returns.ReceiveReturn, "/orders/{order_id}/receive-return", Scope.WAREHOUSE),  # see ARGUMENT_SCOPES
     _command(returns.SettleReturn, "/orders/{order_id}/settle-return", Scope.PAYMENTS),
     _command(claims.ResolveParcel, "/orders/{order_id}/resolve-parcel", Scope.PAYMENTS),
     _command(claims.ResolveCancelledReplacement, "/orders/{order_id}/resolve-cancelled-replacement", Scope.PAYMENTS),

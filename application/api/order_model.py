@@ -8,6 +8,7 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.queries.returns import return_entry
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
@@ -43,6 +44,8 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         refunded=summary.refunded,
         lines=_lines(view),
         parcels=tuple(_parcel(view, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
+        returns=tuple(return_entry(view, number) for number in view.returns.by_number),
+        replacement_for=decode_id(view.returns.link.order_id) if view.returns.link else None,
         placed_at=summary.placed_at,
         updated_at=summary.updated_at,
         position=summary.position,

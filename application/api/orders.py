@@ -18,6 +18,7 @@ from orderwright.application.projections.order_stages import FULFILLMENTS, PAYME
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.domain.errors import NotFound
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.order_view import order_id_of
 
 if TYPE_CHECKING:
     Stage = str
@@ -103,7 +104,7 @@ def _load(context: Context, ids: Sequence[str], *, personal_data: bool) -> dict[
     backend, keys = context.backend, None
     events = defaultdict[str, list[RecordedEvent]](list)
     for recorded in backend.store.read_orders(ids) if ids else ():
-        events[recorded.stream.partition("-")[2].partition("+")[0]].append(recorded)
+        events[order_id_of(recorded.stream) or ""].append(recorded)
     if personal_data and events:
         keys = backend.keys()
         keys.fetch(history[0].event.person.owner for history in events.values())

@@ -13,3 +13,7 @@ class Scope(StrEnum):
     WAREHOUSE = "warehouse"
     DEAD_LETTERS = "dead-letters"
     PERSONAL_DATA = "personal-data"
+
+
+ARGUMENT_SCOPES = {"personal_data": Scope.PERSONAL_DATA, "resolution": Scope.PAYMENTS}
+"""The arguments that need a scope in addition to their operation's. A return's resolution can refund or ship goods."""

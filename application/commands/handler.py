@@ -44,7 +44,7 @@ from orderwright.application.ports.store import AppendRequest, Meta, RecordedEve
 from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
-from orderwright.domain.errors import CommandRefused, VersionConflict
+from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import Step
@@ -102,7 +102,7 @@ class CommandHandler:
         history = self.store.read_orders([order_id])
         view = view_of(order_id, history)
         if view.order.placed is None:
-            raise CommandRefused(f"there is no order {decode_id(order_id)}")
+            raise NotFound(f"there is no order {decode_id(order_id)}")
         return view, history
 
     def _on_order(

@@ -120,7 +120,7 @@ class Effect:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandResult:
-    """The outcome of one call. `effect` is empty unless the status is `applied`."""
+    """The outcome of one call. `effect` is empty unless the status is `applied`, or `duplicate` from a `Client`."""
 
     status: Status
     effect: Effect = field(default_factory=Effect)

@@ -11,5 +11,18 @@ from orderwright.application.api.models import (
     Stock,
     StockLevel,
 )
+from orderwright.application.queries.returns import ReturnEntry, ReturnLine
 
-__all__ = ["Customer", "DeadLetter", "Document", "Order", "OrderLine", "Page", "Parcel", "Stock", "StockLevel"]
+__all__ = [
+    "Customer",
+    "DeadLetter",
+    "Document",
+    "Order",
+    "OrderLine",
+    "Page",
+    "Parcel",
+    "ReturnEntry",
+    "ReturnLine",
+    "Stock",
+    "StockLevel",
+]

@@ -100,6 +100,8 @@ def test_orders_are_listed_by_customer_in_pages(client, database):
     assert last.next_cursor is None
     assert len(client.list_orders(status="placed", placed_from=datetime(2020, 1, 1, tzinfo=UTC)).items) == 8
     assert client.list_orders(customer_id="null").items == client.list_orders(status="closed").items == ()
+    with pytest.raises(Refusal, match="status: must be one of placed, "):
+        client.list_orders(status="shipped")
     for name, value in [("cursor", first.next_cursor), ("customer_id", None), ("customer_id", ""), ("limit", 201)]:
         with pytest.raises(CommandRefused, match=name):
             client.list_orders(**{name: value})
@@ -214,3 +216,18 @@ def test_a_label_is_downloaded_unchanged_and_logged(client, shop, labels):  # no
     assert shop.store.sql("SELECT who FROM web_openings WHERE what ~ 'label'") == [("api:shop",)]
     with pytest.raises(NotFound):
         client.call("get_parcel_label", order_id="o1", number=2)
+
+
+def test_an_exchange_links_the_return_and_its_replacement_order(client, shop, database):
+    start(shop, "1")
+    drive(shop, lambda: shop.closed("1"), woken=True)
+    number = client.execute(commands.CreateReturn("1", lines={1: 1}, warehouse="MAIN")).effect.return_number
+    exchange = commands.ReceiveReturn("1", number=number, restock=False, resolution="replace", skus={1: "pot"})
+    replacement = client.get_order(client.execute(exchange, key="k").effect.replacement_id)
+    assert (replacement.replacement_for, replacement.lines[0].sku) == ("1", "pot")
+    [entry] = client.get_order("1").returns
+    assert (entry.status, entry.replacement_id) == ("settled", replacement.order_id)
+    catch_up(database)
+    assert client.call("list_returns", status="settled").items == (entry,)
+    with pytest.raises(CommandRefused, match="none was ordered"):
+        client.call("get_return_label", order_id="1", number=number)

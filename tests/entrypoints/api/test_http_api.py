@@ -79,6 +79,9 @@ def test_every_operation_requires_its_scope(api):
         assert api.send(operation.method, path, token=without[operation.scope]).status == 403
         if "personal_data" in operation.arguments:
             assert api.send("GET", f"{path}?personal_data=true", token=without[Scope.PERSONAL_DATA]).status == 403
+    receive = partial(api.send, "POST", "/orders/1/receive-return", token=without[Scope.PAYMENTS])
+    assert receive(json={"number": 1, "restock": True}).status == 404
+    assert receive(json={"number": 1, "restock": True, "resolution": "refund"}).status == 403
 
 
 def test_a_token_is_hashed_audited_and_revocable(api, module_database, monkeypatch):

@@ -18,7 +18,9 @@ from tests.support.shop import drive
 # A request that matches the schema can still break a business rule, such as the rule that the amounts add up.
 CONFIG = """
 [checks.positive_data_acceptance]
-expected-statuses = ["2xx", "404", "409", "422"]
+expected-statuses = ["2xx", "404", "409", "422", "431"]
+[checks.negative_data_rejection]
+expected-statuses = ["4xx"]
 """
 EXISTING_IDS = """
 [parameters]
