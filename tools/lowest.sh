@@ -16,7 +16,7 @@ fi
 "$uv" venv --quiet --python .venv/bin/python "$workdir/venv"
 "$uv" pip install --quiet --python "$python" --resolution lowest-direct --editable ".[embedded,otel,web]"
 "$uv" pip freeze --quiet --python "$python" --exclude-editable >"$workdir/lowest.txt"
-"$uv" pip install --quiet --python "$python" -c "$workdir/lowest.txt" "pytest<9.2" pytest-timeout hypothesis pyyaml time-machine aiosmtpd stripe jsonschema openapi-spec-validator
+"$uv" pip install --quiet --python "$python" -c "$workdir/lowest.txt" "pytest<9.2" pytest-timeout hypothesis pyyaml time-machine aiosmtpd stripe easypost jsonschema openapi-spec-validator
 
 (cd "$workdir" && venv/bin/orderwright demo)
 # Old libraries trigger deprecation warnings in their newer dependencies, so these are not errors here.

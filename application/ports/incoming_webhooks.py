@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+EASYPOST = "easypost"
 SERVICES = "services"
 """The `service` of webhooks that use Orderwright's own service protocol."""
 IDEMPOTENCY_KEY_PATTERN = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"

@@ -63,7 +63,7 @@ _EXPECTED_FORMATS = {
     "separate warehouses with semicolons, as in BERLIN:DE,AT;LEEDS",
     "etcd_prefix": "1 to 64 letters, digits, underscores, dots or hyphens, starting with a letter or digit",
     "payment_service": "stripe, an http(s):// URL or package.module:factory",
-    "carrier_service": "manual, an http(s):// URL or package.module:factory",
+    "carrier_service": "easypost, manual, an http(s):// URL or package.module:factory",
     "warehouse_service": "manual, an http(s):// URL or package.module:factory",
     "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
@@ -219,9 +219,23 @@ class Settings(BaseModel):
         description="Stripe webhook signing secrets (whsec_...), separated by spaces",
     )
     stripe_url: str = Field("https://api.stripe.com", description="base URL of the Stripe API")
-    carrier_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
+    carrier_service: Annotated[str, Field(pattern=rf"^(easypost|manual|{_URL}|{_FACTORY})?$")] = Field(
         "",
-        description="shipping label provider: manual, https://... or package.module:factory; defaults to gateway_url",
+        description="label provider: easypost, manual, https://... or package.module:factory; defaults to gateway_url",
+    )
+    easypost_api_key: SecretStr | None = Field(None, description="EasyPost API key (EZTK... or EZAK...)")
+    easypost_webhook_secret: SecretStr | None = Field(None, description="EasyPost webhook signing secret")
+    easypost_url: str = Field("https://api.easypost.com", description="base URL of the EasyPost API")
+    easypost_standard_rates: tuple[str, ...] = Field(
+        (), description="rates allowed for standard orders, each as Carrier or Carrier:Service; defaults to all"
+    )
+    easypost_express_rates: tuple[str, ...] = Field(
+        (), description="rates allowed for express orders; defaults to all that arrive within two days"
+    )
+    easypost_label_format: Literal["PNG", "PDF", "ZPL"] = Field("PNG", description="file format of labels")
+    easypost_timeout_s: CallSeconds = Field(30.0, description="timeout of one request to EasyPost")
+    easypost_poll_s: Seconds = Field(
+        300.0, description="polling interval for a label until its first scan; 12 times as long afterwards"
     )
     ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
     products: dict[str, ProductSettings] = Field(
@@ -434,7 +448,7 @@ class Settings(BaseModel):
 
 
 TYPO_SIMILARITY = 0.85
-_LISTS = ("projections", "risk_countries", "optional_emails")
+_LISTS = ("easypost_standard_rates", "easypost_express_rates", "projections", "risk_countries", "optional_emails")
 
 
 def load(

@@ -3,12 +3,14 @@
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import replace
+from datetime import timedelta
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from pydantic import SecretStr
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
@@ -19,6 +21,7 @@ from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 if TYPE_CHECKING:
+    from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
     from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier
     from orderwright.infrastructure.gateways.stripe import StripeGateway
 
@@ -27,12 +30,17 @@ HTTP_MAX_CONCURRENCY = 256
 STRIPE_MAX_CONCURRENCY = 16  # the shop's checkout shares the account's rate limit, so workers must not probe for it
 
 
-def build_router(settings: Settings, exit_stack: ExitStack, bindings: PaymentBindings | None = None) -> GatewayRouter:
+def build_router(
+    settings: Settings,
+    exit_stack: ExitStack,
+    bindings: PaymentBindings | None = None,
+    shipments: CarrierShipments | None = None,
+) -> GatewayRouter:
     """Build a router for all configured services. Raises `Misconfigured`."""
     services = Services(settings, exit_stack, bindings)
     ports = GatewayRouter(
         payments=services.payments(),
-        carrier=services.carrier(),
+        carrier=services.carrier(shipments),
         mail=services.notifier(),
         risk=services.risk(),
         label_defaults=LabelDefaults(settings),
@@ -108,10 +116,12 @@ class Services:
         )
         return gateway
 
-    def carrier(self) -> outside.Carrier:
+    def carrier(self, shipments: CarrierShipments | None = None) -> outside.Carrier:
         """Build the carrier adapter."""
         carrier: outside.Carrier = self._adapter(
-            "carrier_service", http.HttpCarrier, {"manual": builtin.ManualLabelCarrier}
+            "carrier_service",
+            http.HttpCarrier,
+            {"manual": builtin.ManualLabelCarrier, "easypost": lambda: self.easypost(shipments)},
         )
         return carrier
 
@@ -159,6 +169,32 @@ class Services:
         self.cooperative_services.add("payment")
         self.max_concurrency["payment"] = STRIPE_MAX_CONCURRENCY
         return gateway
+
+    def easypost(self, shipments: CarrierShipments | None = None) -> "EasyPostCarrier":
+        """Build the EasyPost adapter. Without `shipments`, it is suitable only for checks. Raises `Misconfigured`."""
+        from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
+        from orderwright.infrastructure.gateways.easypost.client import Client
+        from orderwright.infrastructure.gateways.easypost.memory_shipments import MemoryShipments
+
+        settings = self._settings
+        if settings.easypost_api_key is None:
+            raise Misconfigured("carrier_service is easypost, but easypost_api_key is missing")
+        if not settings.warehouse_service:
+            raise Misconfigured('EasyPost only sells labels: set warehouse_service to "manual" or a warehouse service')
+        client = Client(
+            settings.easypost_api_key.get_secret_value(),
+            base_url=settings.easypost_url,
+            connections=MAX_CONNECTIONS,
+            timeout_s=settings.easypost_timeout_s,
+        )
+        self._exit_stack.callback(client.close)
+        return EasyPostCarrier(
+            client=client,
+            shipments=shipments or MemoryShipments(),
+            allowed_rates={"standard": settings.easypost_standard_rates, "express": settings.easypost_express_rates},
+            label_format=settings.easypost_label_format,
+            poll_interval=timedelta(seconds=settings.easypost_poll_s),
+        )
 
     def notifier(self) -> outside.Notifier:
         """Build the customer notification adapter."""

@@ -34,6 +34,8 @@ def mode(name: str, settings: Settings) -> str:
         get_mode = getattr(load_custom_adapter(f"{name}_service", choice), "mode", None)
         return str(get_mode()) if get_mode else ""
     with ExitStack() as exit_stack:
+        if choice == "easypost":
+            return Services(settings, exit_stack).easypost().client.check()
         return Services(settings, exit_stack).stripe().check() if choice == "stripe" else ""
 
 
@@ -43,6 +45,9 @@ def _check(name: str, choice: str, settings: Settings) -> ServiceHealth:
             with ExitStack() as exit_stack:
                 return ServiceHealth(name, choice, error=Services(settings, exit_stack).mail().check() or "")
         service_mode = mode(name, settings)
+        missing = [warehouse.id for warehouse in settings.warehouses if warehouse.id not in settings.ship_from]
+        if choice == "easypost" and missing:
+            return ServiceHealth(name, choice, error=f"ship_from has no address for warehouse {', '.join(missing)}")
         if choice == "stripe":
             with ExitStack() as exit_stack:
                 Services(settings, exit_stack).stripe().check_permissions()

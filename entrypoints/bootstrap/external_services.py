@@ -11,6 +11,7 @@ from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
     from orderwright.application.ports.health_queries import ServiceHealth
+    from orderwright.application.ports.shipping_labels import CarrierShipments
     from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import LedgerEntry
@@ -30,11 +31,11 @@ class Gateway:
         service = self._settings.payment_service
         return (service if "://" in service else None) if service else self._settings.gateway_url
 
-    def router(self, bindings: PaymentBindings) -> "GatewayRouter":
+    def router(self, bindings: PaymentBindings, shipments: "CarrierShipments") -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
         from orderwright.entrypoints.bootstrap.adapter_selection import build_router
 
-        return build_router(self._settings, self._exit_stack, bindings)
+        return build_router(self._settings, self._exit_stack, bindings, shipments)
 
     def single_service(self, name: str) -> "GatewayRouter":
         """Build a router for one service only. Raises `Misconfigured`."""

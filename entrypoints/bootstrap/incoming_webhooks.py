@@ -47,6 +47,18 @@ class Webhooks:
 
         return secrets, parse_webhook
 
+    def easypost_source(self) -> tuple[Secrets, Callable[[bytes], WebhookEvent | None]] | None:
+        """Return EasyPost's signing secrets and event parser, or None if no secret is set. Raises `Misconfigured`."""
+        secret = self._settings.easypost_webhook_secret
+        if secret is None:
+            return None
+        if self._settings.carrier_service != "easypost":
+            raise Misconfigured("easypost_webhook_secret is set, but carrier_service is not easypost")
+        from orderwright.infrastructure.gateways.easypost.webhook_events import parse_webhook
+
+        # The user chooses this secret and may include spaces, so it is not split.
+        return lambda: [reload_secret(secret.get_secret_value())], parse_webhook
+
     def service_secrets(self) -> Secrets | None:
         """Return the signing secrets for services that implement the Orderwright protocol, or None if unset."""
         token = self._settings.service_token

@@ -18,6 +18,7 @@ from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
 
+EASYPOST_THREADS = 16
 CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
 LATENCY_HEADROOM = 0.6  # concurrency stops growing at this fraction of the latency that would count as a failure
 
@@ -50,10 +51,17 @@ def worker_settings(
 
 
 def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
-    """Return the limits for SMTP, whose servers reply slowly and allow few connections."""
-    if not settings.mail_service.startswith("smtp"):
-        return {}
-    return {"mail": ServiceLimit(threads=settings.mail_connections, timeout_s=settings.mail_timeout_s + CALL_GRACE_S)}
+    """Return the limits for SMTP and EasyPost, which reply slowly. SMTP servers also allow few connections."""
+    limits = {}
+    if settings.mail_service.startswith("smtp"):
+        limits["mail"] = ServiceLimit(
+            threads=settings.mail_connections, timeout_s=settings.mail_timeout_s + CALL_GRACE_S
+        )
+    if settings.carrier_service == "easypost":  # an operation and its status lookup make up to six requests
+        limits["carrier"] = ServiceLimit(
+            threads=EASYPOST_THREADS, timeout_s=6 * settings.easypost_timeout_s + CALL_GRACE_S
+        )
+    return limits
 
 
 def _max_calls(settings: Settings) -> int:

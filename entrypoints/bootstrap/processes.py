@@ -52,7 +52,9 @@ def step_worker(
         from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_processor
 
         inbox = inbox_processor(runtime, poll_provider=True)
-    gateways = gateways or runtime.gateway.router(runtime.storage.store().payment_bindings)
+    gateways = gateways or runtime.gateway.router(
+        runtime.storage.store().payment_bindings, runtime.storage.store().carrier_shipments
+    )
     return worker_role(
         name or default_name("worker"),
         steps,

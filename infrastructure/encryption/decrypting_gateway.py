@@ -86,7 +86,7 @@ class DecryptingGateway:
         if isinstance(response, RiskVerdict) and response.reasons:
             return replace(response, reasons=tuple(map(_redactor(person), response.reasons)))
         if isinstance(response, Refused) and response.code.startswith(LABEL_UNAVAILABLE):
-            return Refused(code=_redactor(person)(response.code))
+            return Refused(code=_redactor(person)(response.code)[:500])
         if isinstance(response, LabelBought) and (document := response.document):
             run_blocking(lambda: self._store_label(key, owner, person, document))
             return replace(response, document=None)

@@ -25,11 +25,13 @@ from tests.checker.api import check_invariants, collect_evidence
 from tests.checker.decryption import MASTER_KEY
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
+from tests.checker.provider_ledgers import with_easypost_labels
 from tests.checker.sources import record
 from tests.checker.verdict import Verdict
 from tests.faults.fork_server import fork_server
 from tests.faults.postgres import Cluster
 from tests.faults.proxy import Proxy
+from tests.servers.easypost import FakeEasyPost
 from tests.waiting import await_that
 
 if TYPE_CHECKING:
@@ -83,6 +85,7 @@ class DeploymentConfig:
     behind_proxy: Sequence[str] = ()
     warehouse: bool = False
     services: FakeProviders | None = None
+    easypost: FakeEasyPost | None = None
 
 
 class Deployment:
@@ -205,6 +208,8 @@ class Deployment:
     def evidence(self, **sources: Path) -> Evidence:
         """Collect the checker's input. `sources` is passed to `gather`."""
         evidence = collect_evidence(self.dsn, ledger=self.ledger, history=self.history.path, **sources)
+        if self.plan.easypost:
+            evidence = with_easypost_labels(evidence, self.plan.easypost.bought())
         return self.plan.services.with_ledgers(evidence) if self.plan.services else evidence
 
     def run_checker(self) -> tuple[Evidence, Verdict]:

@@ -2,7 +2,7 @@
 
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -14,6 +14,7 @@ from tests.chaos.run import SCALE
 from tests.faults import power
 from tests.faults.clocks import ServerClock, server_clock_skip_reason
 from tests.faults.disk import skip_reason, small_disk
+from tests.servers.easypost import FakeEasyPost
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 
@@ -89,6 +90,22 @@ def _with_stripe_and_smtp(directory: Path, rng: Random) -> Iterator[Installation
 
 
 @contextmanager
+def _with_easypost(directory: Path, rng: Random) -> Iterator[Installation]:
+    with closing(FakeEasyPost()) as account:
+        values = {
+            **account.settings("EAST", "WEST"),
+            "easypost_poll_s": "0.5",
+            "easypost_timeout_s": "2",
+            "attempts": "40",
+        }
+        settings = SHORT_TIMEOUTS | {f"ORDERWRIGHT_{name.upper()}": value for name, value in values.items()}
+        plan = DeploymentConfig(settings=settings, behaviour=NO_FAULTS, warehouse=True, easypost=account)
+        with start_deployment(directory, rng, plan) as shop:
+            shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
+            yield Installation(shop=shop)
+
+
+@contextmanager
 def _on_a_small_disk(directory: Path, rng: Random) -> Iterator[Installation]:
     if reason := skip_reason():
         raise UnsupportedEnvironment(reason)
@@ -153,6 +170,7 @@ GROUPS: dict[str, InstallationFactory] = {
     "pgmq": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "rabbitmq": _on_rabbitmq,
     "gateway": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
+    "easypost": _with_easypost,
     "services": _with_stripe_and_smtp,
     "picks_and_refunds": _on_pgmq(
         DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_MANUAL_REVIEW, warehouse=True)

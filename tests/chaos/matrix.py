@@ -26,6 +26,7 @@ MODULES = (
     "picks_and_refunds",
     "returns",
     "services",
+    "easypost",
     "projections",
     "intake",
     "outgoing_webhooks",

@@ -1,4 +1,4 @@
-"""Convert Stripe objects and received emails to ledger tables, so that the same invariants apply to real adapters.
+"""Convert Stripe and EasyPost objects and emails to ledger tables, so that the invariants apply to real adapters.
 
 Stripe objects and events are in the format of its API. The product's requests are identified by the idempotency key in
 Stripe's events and by metadata keys, which are repeated here to avoid importing product code.
@@ -6,6 +6,8 @@ Stripe's events and by metadata keys, which are repeated here to avoid importing
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from decimal import Decimal
 
 from tests.checker.evidence import Evidence, Row
 
@@ -100,3 +102,19 @@ def email_ledger(emails: Sequence[Mapping[str, str]], evidence: Evidence) -> lis
         key, order_id = keys.get(email["X-Order-Key"], (email["X-Order-Key"], "unknown-order"))
         rows.append({"message_id": email["Message-ID"], "key": key, "order_id": order_id, "template": email["Subject"]})
     return rows
+
+
+def with_easypost_labels(evidence: Evidence, bought: Iterable[Row]) -> Evidence:
+    """Replace the ledger's labels with the purchased shipments, whose references start with the idempotency key."""
+    labels = [
+        {
+            "tracking": shipment["tracking_code"],
+            "key": shipment["reference"].split()[0],
+            "fulfillment_id": shipment["reference"].partition(":")[0],
+            "cost": int(Decimal(shipment["selected_rate"]["rate"]) * 100),
+            "currency": shipment["selected_rate"]["currency"],
+            "refunded_at": shipment["updated_at"] if shipment["refund_status"] == "submitted" else None,
+        }
+        for shipment in bought
+    ]
+    return replace(evidence, ledger={**(evidence.ledger or {}), "labels": labels})

@@ -33,6 +33,14 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
+        *("M2b", "an EasyPost shipment is bought before its ID is stored", "lost_label_purchases", "K20"),
+        Edit(
+            "infrastructure/gateways/easypost/carrier.py",
+            "        recorded = self.shipments.bind(",
+            "        shipment = self._buy(shipment, request.service)\n        recorded = self.shipments.bind(",
+        ),
+    ),
+    _mutant(
         *("M3", "writes do not check the fencing token", "frozen_worker", "K24"),
         Edit(APPEND, "(held.epoch = s.epoch) IS NOT TRUE", "held.epoch IS NULL"),
     ),

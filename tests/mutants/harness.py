@@ -14,8 +14,10 @@ import psycopg
 
 from tests.checker.api import collect_evidence
 from tests.checker.evidence import Evidence
+from tests.checker.provider_ledgers import with_easypost_labels
 from tests.mutants.patch import ROOT
 from tests.mutants.processes import ForkServer, Process
+from tests.servers.easypost import FakeEasyPost
 from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.servers.simulator import Simulator
 from tests.waiting import comes_true
@@ -67,6 +69,7 @@ class Harness:
         self.simulator: Simulator | None = None
         self._observer: subprocess.Popen[bytes] | None = None
         self._submitted = 0
+        self.easypost: FakeEasyPost | None = None
 
     # Processes
 
@@ -96,6 +99,10 @@ class Harness:
         self._observer = subprocess.Popen([*watch, "--every", "0.05"], cwd=ROOT)
         for role in roles:
             self.start(role)
+
+    def start_easypost(self) -> FakeEasyPost:
+        self.easypost = FakeEasyPost()
+        return self.easypost
 
     def start(
         self, role: str, *args: str, name: str = "", points: str = "", skew_s: float = 0.0, **settings: str
@@ -240,16 +247,19 @@ class Harness:
             self._observer.terminate()
             self._observer.wait(20)
         assert self.simulator is not None
-        return collect_evidence(
+        evidence = collect_evidence(
             self.dsn,
             ledger=self.simulator.ledger,
             history=self.history,
             watched=self.directory / "watch.jsonl",
             logs=self.directory,
         )
+        return with_easypost_labels(evidence, self.easypost.bought()) if self.easypost else evidence
 
     def close(self) -> None:
         self.fork_server.close()
+        if self.easypost is not None:
+            self.easypost.close()
         if self._connection is not None:
             self._connection.close()
         if self._observer is not None and self._observer.poll() is None:

@@ -168,6 +168,18 @@ def failed_capture(harness: Harness) -> Expect:
     return ALL_CLOSED
 
 
+def lost_label_purchases(harness: Harness) -> Expect:
+    """Lose EasyPost's response after it has sold a label."""
+    account = harness.start_easypost()
+    account.auto_deliver = True
+    account.faults["buy"] = ["drop_after", "carrier_timeout"]
+    harness.open("worker", "relay", "projector", settings=account.settings("EAST"), warehouse=True)
+    harness.receive("TEA", 20)
+    harness.submit([make_order(f"E-{number}") for number in range(3)])
+    harness.await_idle(closed=3, within_s=IDLE_TIMEOUT_S)
+    return ALL_CLOSED
+
+
 def _label_attempts(harness: Harness) -> int:
     assert harness.simulator is not None
     return int(
@@ -186,6 +198,7 @@ SCENARIOS: Mapping[str, Scenario] = {
             projector_killed,
             frozen_worker,
             carrier_down,
+            lost_label_purchases,
             outage,
             failed_capture,
         ),

@@ -17,7 +17,7 @@ from orderwright.application.commands.payments import (
     SyncAfterWebhook,
 )
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
+from orderwright.application.ports.incoming_webhooks import EASYPOST, SERVICES, WebhookEvent
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id
@@ -156,7 +156,10 @@ class InboxProcessor:
             if self._handler.policy.sync_payments and webhook.about.split(":")[1] in {"auth", "capture", "refund"}:
                 self._sync(webhook, webhook.order_id)
             return webhook.order_id
-        if order_id := self._find_order(webhook):
+        order_id = self._find_order(webhook)
+        if order_id and webhook.service == EASYPOST:
+            self._expedite(order_id, [Step.DELIVER], None)
+        elif order_id:
             self._expedite(order_id, PAYMENT_STEPS, None)  # first, because a running job may explain the event
             self._sync(webhook, order_id)
         return order_id

@@ -44,7 +44,7 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
 
 def _item(line: OrderLine, quantity: int, currency: str, customs: CustomsEntry | None) -> ParcelItem:
     net = line.customs_value()
-    value = customs.unit_value * quantity if customs and customs.unit_value else net * quantity // line.quantity
+    value = customs.unit_value * quantity if customs and customs.unit_value else -(-net * quantity // line.quantity)
     sku = decode_id(line.sku)
     return ParcelItem(
         line=line.number,

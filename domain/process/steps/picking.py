@@ -150,7 +150,19 @@ def record_shipped(view: OrderView, number: int, context: Context, *, by: str, t
         parcel_id = fulfillment_id(view.order_id, number)
         for stream in sorted(parcel_stock(view, number)):
             changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=parcel_id))
+        if HoldReason.SHIPPING_LABEL in view.order.holds and _parcels_without_labels(view) == [number]:
+            resolved = orders.ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=by, at=context.now)
+            changes += on_order(view, resolved)
     return changes
+
+
+def _parcels_without_labels(view: OrderView) -> list[int]:
+    """Return the unshipped parcels whose label was rejected or voided."""
+    return [
+        number
+        for number, parcel in view.fulfillments.items()
+        if (parcel.voided or parcel.label_error) and not (parcel.handed_over or parcel.stood_down)
+    ]
 
 
 def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:

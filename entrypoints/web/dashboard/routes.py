@@ -15,6 +15,7 @@ from orderwright.entrypoints.web.dashboard import (
     order_detail,
     order_list,
     outgoing_webhooks,
+    parcel_details,
     pipeline,
     reports,
     search,
@@ -70,6 +71,9 @@ ROUTES = (
     Route("/warehouse", "warehouse", LOOK, warehouse.index),
     Route("/slips", "slips", OPERATE, warehouse.slips),
     Route("/slip/<int:number>/<key:order_id>", "slip", OPERATE, warehouse.slip),
+    *_action(
+        "/label-details/<int:number>/<key:order_id>", "label_details", parcel_details.submit, warehouse.report_form
+    ),
     *_action("/shipped/<int:number>/<key:order_id>", "shipped", warehouse.shipped, warehouse.report_form),
     *_action("/ready/<int:number>/<key:order_id>", "ready", warehouse.ready, warehouse.report_form),
     *_action("/collected/<int:number>/<key:order_id>", "collected", warehouse.collected, warehouse.report_form),

@@ -1,4 +1,4 @@
-"""Incoming webhooks from Stripe (/webhooks/stripe) and a shop's own integrations (/webhooks/services).
+"""Incoming webhooks at /webhooks/stripe, /webhooks/easypost and, for a shop's own integrations, /webhooks/services.
 
 An endpoint verifies the signature, saves the webhook in the database and responds. A background worker then fetches the
 current status from the sending service and updates the order. If a webhook is lost, periodic polling finds the same
@@ -14,6 +14,7 @@ from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_p
 from orderwright.entrypoints.web.incoming_webhooks.endpoints import (
     Endpoint,
     application,
+    easypost_endpoint,
     service_endpoint,
     stripe_endpoint,
 )
@@ -30,11 +31,14 @@ def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor
     endpoints: dict[str, Endpoint] = {}
     if (stripe := runtime.webhooks.stripe_source()) is not None:
         endpoints["/stripe"] = stripe_endpoint(*stripe)
+    if (easypost := runtime.webhooks.easypost_source()) is not None:
+        endpoints["/easypost"] = easypost_endpoint(*easypost)
     if (secrets := runtime.webhooks.service_secrets()) is not None:
         endpoints["/services"] = service_endpoint(secrets)
     if not endpoints:
         raise Misconfigured(
-            "webhooks require stripe_webhook_secret or service_token to verify signatures (docs/how-to/incoming-webhooks.md)"
+            "webhooks require easypost_webhook_secret, stripe_webhook_secret or service_token to verify signatures "
+            "(docs/how-to/incoming-webhooks.md)"
         )
     inbox, processor = runtime.webhooks.inbox(), inbox_processor(runtime)
 

@@ -15,7 +15,11 @@ from werkzeug.wrappers import Request, Response
 
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
 from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
-from orderwright.entrypoints.web.incoming_webhooks.signature import InvalidSignature, verify_signature
+from orderwright.entrypoints.web.incoming_webhooks.signature import (
+    InvalidSignature,
+    verify_easypost_signature,
+    verify_signature,
+)
 
 if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication
@@ -38,6 +42,14 @@ class _ServiceWebhook(BaseModel):
 def stripe_endpoint(secrets: Secrets, parse: Callable[[bytes], WebhookEvent | None]) -> Endpoint:
     def endpoint(request: Request, body: bytes) -> WebhookEvent | None:
         verify_signature(request.headers.get("Stripe-Signature", ""), body, secrets(), time.time())
+        return parse(body)
+
+    return endpoint
+
+
+def easypost_endpoint(secrets: Secrets, parse: Callable[[bytes], WebhookEvent | None]) -> Endpoint:
+    def endpoint(request: Request, body: bytes) -> WebhookEvent | None:
+        verify_easypost_signature(request.headers.get("X-Hmac-Signature", ""), body, secrets())
         return parse(body)
 
     return endpoint

@@ -6,6 +6,7 @@ During secret rotation, both sides may use several secrets. Other header element
 """
 
 import hmac
+import unicodedata
 from collections.abc import Iterable
 
 from orderwright.domain.errors import OrderwrightError
@@ -32,3 +33,12 @@ def verify_signature(header: str, body: bytes, secrets: Iterable[str], now: floa
         if any(hmac.compare_digest(expected.encode(), signature.encode(errors="replace")) for signature in signatures):
             return expected
     raise InvalidSignature("the signature does not match any configured secret")
+
+
+def verify_easypost_signature(header: str, body: bytes, secrets: Iterable[str]) -> None:
+    """Verify EasyPost's `X-Hmac-Signature`. It has no timestamp, but a replayed event only causes a status lookup."""
+    for secret in filter(None, secrets):
+        digest = hmac.new(unicodedata.normalize("NFKD", secret).encode(), body, "sha256").hexdigest()
+        if hmac.compare_digest(f"hmac-sha256-hex={digest}".encode(), header.encode(errors="replace")):
+            return
+    raise InvalidSignature("the signature is missing or does not match easypost_webhook_secret")

@@ -7,6 +7,7 @@ import pytest
 
 from orderwright.application.commands.result import EffectChanged
 from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.domain.outside import BuyLabel
 from orderwright.domain.process import Policy
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
@@ -30,6 +31,28 @@ def packer(shop: PostgresShop, database: str, make_dashboard: Callable[..., Any]
 def picking(shop: PostgresShop, order_id: str) -> bool:
     parcels = shop.view(order_id).fulfillments
     return bool(parcels) and parcels[1].picking
+
+
+def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dashboard):
+    carrier = shop.world.services.carrier
+    buy = carrier.buy_label
+    carrier.buy_label = lambda request: buy(request) if request.weight_g else request.missing_data()
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("o1")
+    shop.worker()
+    drive(shop, lambda: bool(shop.view("o1").order.holds), woken=True)
+    catch_up(database)
+    dashboard = make_dashboard()
+    browser = Browser(dashboard).open_startup_link(dashboard)
+    assert "the weight" in browser.page("/order/o1").text
+    for invalid in ({}, {"weight_g": "1.5"}, {"size_cm": "30 x 20"}, {"hs-1": "69", "origin-1": "PT"}):
+        assert browser.submit("/order/o1", "/label-details/1/o1", **invalid).status_code == 409
+    values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt"}
+    assert "were saved" in browser.follow(browser.submit("/order/o1", "/label-details/1/o1", **values))
+    drive(shop, lambda: shop.closed("o1"), woken=True)
+    request, _ = shop.world.requests(BuyLabel)[-1]
+    assert (request.weight_g, request.size_cm, request.items[0].origin_country) == (760, (30, 20, 10.5), "PT")
 
 
 def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresShop, packer: Browser) -> None:

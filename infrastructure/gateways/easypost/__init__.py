@@ -1,0 +1,1 @@
+"""Carrier adapter for EasyPost (docs.easypost.com)."""

@@ -1,0 +1,158 @@
+"""Buy, refund and track labels at EasyPost.
+
+EasyPost has no idempotency keys, but creating a shipment is free and each shipment can be bought only once. The adapter
+therefore commits the shipment ID before it buys, and every attempt with the same key uses that shipment.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from urllib.parse import quote
+
+from orderwright.application.ports.shipping_labels import CarrierShipments
+from orderwright.domain import outside
+from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
+from orderwright.infrastructure.gateways.easypost.client import Client, Rejected
+from orderwright.infrastructure.gateways.easypost.objects import Shipment, TrackerList
+from orderwright.infrastructure.gateways.easypost.rates import choose_rate
+from orderwright.infrastructure.gateways.easypost.shipment_body import reference, shipment_body
+from orderwright.infrastructure.gateways.easypost.tracking import parcel_status
+
+REFUND_RETRY_PERIOD = timedelta(minutes=15)
+"""EasyPost may wrongly reject the refund of a new label, so the request is repeated until the label is this old."""
+
+
+@contextmanager
+def _database_errors() -> Iterator[None]:
+    """Make the worker retry after a database failure without counting it as an outage at EasyPost."""
+    try:
+        yield
+    except StoreUnavailable as error:
+        raise OutcomeUnknown(f"cannot access the table of shipments: {error.reason}", remembered=True) from None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EasyPostCarrier:
+    """Implements `Carrier` and `ReturnLabelCarrier`. `allowed_rates` is keyed by service level."""
+
+    client: Client
+    shipments: CarrierShipments
+    allowed_rates: Mapping[str, Sequence[str]]
+    label_format: str
+    poll_interval: timedelta
+
+    @_database_errors()
+    def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused:
+        shipment = self._recorded_shipment(request) or self._create_shipment(request)
+        if isinstance(shipment, Shipment) and not shipment.postage_label:
+            shipment = self._buy(shipment, request.service)
+        return self._label(request, shipment) if isinstance(shipment, Shipment) else shipment
+
+    buy_return_label = buy_label
+
+    @_database_errors()
+    def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
+        """Request a refund. A submitted refund counts as done, because the carrier can take weeks to decide."""
+        if (shipment := self._by_tracking(request.tracking)) is None:
+            return outside.Refused(code="unknown_label")
+        code = "refund_rejected"
+        if not shipment.is_voided:
+            try:
+                shipment = self.client.post(f"/shipments/{shipment.id}/refund", {}, Shipment)
+            except Rejected as error:
+                shipment, code = self._get(shipment.id), error.code
+        if shipment.is_voided:
+            return outside.LabelRefunded(tracking=request.tracking)
+        label = shipment.postage_label
+        if (
+            shipment.refund_status == "rejected"
+            and label
+            and datetime.now(UTC) < label.created_at + REFUND_RETRY_PERIOD
+        ):
+            return outside.Pending(reference=shipment.id, after=timedelta(minutes=2))
+        return outside.Refused(code=code)
+
+    def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted:
+        raise Poison(f"EasyPost cannot accept parcel {request.tracking}: set warehouse_service")
+
+    @_database_errors()
+    def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
+        if (shipment := self._by_tracking(request.tracking)) is None:
+            raise Poison(f"the EasyPost account has no label {request.tracking}: record the delivery manually")
+        return parcel_status(shipment, datetime.now(UTC), self.poll_interval)
+
+    @_database_errors()
+    def inquire(self, request: outside.ParcelRequest) -> outside.ParcelAnswer | None:
+        if isinstance(request, outside.BuyLabel):
+            shipment = self._recorded_shipment(request)
+            return self._label(request, shipment) if shipment and shipment.postage_label else None
+        shipment = self._by_tracking(request.tracking) if isinstance(request, outside.RefundLabel) else None
+        return outside.LabelRefunded(tracking=request.tracking) if shipment and shipment.is_voided else None
+
+    def _recorded_shipment(self, request: outside.BuyLabel) -> Shipment | None:
+        if (shipment_id := self.shipments.by_key(request.key)) is None:
+            return None
+        shipment = self._get(shipment_id)
+        if shipment.reference != reference(request):
+            raise Incident(f"the key {request.key} belongs to shipment {shipment_id}, which is for a different parcel")
+        return shipment
+
+    def _create_shipment(self, request: outside.BuyLabel) -> Shipment | outside.Refused:
+        if missing := request.missing_data():
+            return missing
+        assert request.ship_from is not None  # noqa: S101 - checked by `missing_data`
+        body = shipment_body(request, request.ship_from, self.label_format)
+        try:
+            shipment = self.client.post("/shipments", body, Shipment)
+        except Rejected as error:
+            return _refusal(error)
+        recorded = self.shipments.bind(request.key, shipment.id)  # a concurrent attempt may have been first
+        return shipment if recorded == shipment.id else self._get(recorded)
+
+    def _buy(self, shipment: Shipment, level: str) -> Shipment | outside.Refused:
+        rate = choose_rate(shipment, level, self.allowed_rates.get(level, ()))
+        if isinstance(rate, outside.Refused):
+            return rate
+        try:
+            return self.client.post(f"/shipments/{shipment.id}/buy", {"rate": {"id": rate.id}}, Shipment)
+        except Rejected as error:
+            current = self._get(shipment.id)  # an earlier attempt may have bought it in the meantime
+            return current if current.postage_label or error.code == "SHIPMENT.POSTAGE.EXISTS" else _refusal(error)
+
+    def _label(self, request: outside.BuyLabel, shipment: Shipment) -> outside.LabelBought:
+        label, rate, tracking = shipment.postage_label, shipment.selected_rate, shipment.tracking_code
+        if not (label and rate and tracking):
+            raise OutcomeUnknown(f"shipment {shipment.id} was bought, but has no label, rate or tracking number yet")
+        self.shipments.set_tracking(request.key, tracking)
+        return outside.LabelBought(
+            tracking=tracking,
+            carrier=rate.carrier,
+            cost=rate.cost,
+            tracking_url=(shipment.tracker.public_url if shipment.tracker else None) or "",
+            document=self.client.download(label.label_url),
+            voidable=True,
+        )
+
+    def _by_tracking(self, tracking: str) -> Shipment | None:
+        shipment_id = self.shipments.by_tracking(tracking)
+        if shipment_id is None:  # an operator entered the number to resolve a dead letter
+            trackers = self.client.get(f"/trackers?tracking_code={quote(tracking, safe='')}", TrackerList).trackers
+            shipment_id = next(filter(None, (tracker.shipment_id for tracker in trackers)), None)
+        return self._get(shipment_id) if shipment_id else None
+
+    def _get(self, shipment_id: str) -> Shipment:
+        try:
+            return self.client.get(f"/shipments/{shipment_id}", Shipment)
+        except Rejected as error:
+            raise Poison(
+                f"cannot read shipment {shipment_id} ({error.code}): check that easypost_api_key belongs to the "
+                "account and mode that created it"
+            ) from None
+
+
+def _refusal(error: Rejected) -> outside.Refused:
+    """Convert a rejection. The text of an address error is dropped, because it may quote the address."""
+    if error.code.startswith("ADDRESS."):
+        return outside.Refused(code=error.code)
+    return outside.Refused(code=f"{outside.LABEL_UNAVAILABLE}{error.code}: {error.detail}")

@@ -1,0 +1,104 @@
+"""HTTP client for EasyPost. It converts failures to the exceptions that determine whether a worker retries."""
+
+from base64 import b64encode
+from contextlib import closing
+from typing import TypeVar
+from urllib.parse import urlsplit
+from uuid import uuid4
+
+import orjson
+from pydantic import BaseModel, JsonValue, ValidationError
+
+from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.shipping import LabelDocument, LabelMediaType
+from orderwright.infrastructure.gateways.connection import HttpResponse
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.easypost.objects import ErrorBody, TrackerList
+from orderwright.infrastructure.gateways.response_classification import retry_after_s
+
+M = TypeVar("M", bound=BaseModel)
+
+_UNDECIDED = ("IN_PROGRESS", "TIMED_OUT", "NO_RESPONSE")
+"""Endings of the error codes after which EasyPost may still complete the request."""
+_FILE_TYPES: dict[bytes, LabelMediaType] = {
+    b"\x89PNG": "image/png",
+    b"%PDF-": "application/pdf",
+    b"^XA": "application/zpl",
+}
+
+
+class Rejected(Poison):
+    """EasyPost rejected the request. `detail` may contain personal data, so it is not part of the message."""
+
+    def __init__(self, code: str, detail: str) -> None:
+        self.code = code
+        self.detail = detail
+        super().__init__(f"EasyPost rejected the request ({code})")
+
+
+class Client:
+    """Thread-safe client. `timeout_s` limits each HTTP request."""
+
+    def __init__(self, api_key: str, *, base_url: str, connections: int, timeout_s: float) -> None:
+        self._mode = {"EZTK": "test", "EZAK": "live"}.get(api_key[:4], "")
+        self._origin = urlsplit(base_url)[:2]
+        self._timeout_s = timeout_s
+        headers = {"authorization": "Basic " + b64encode(f"{api_key}:".encode()).decode()}
+        self._pool = ConnectionPool(base_url, threads=connections, deadline_s=timeout_s, headers=headers)
+
+    def get(self, path: str, model: type[M]) -> M:
+        return parse(self._pool.get(f"/v2{path}"), model)
+
+    def post(self, path: str, body: object, model: type[M]) -> M:
+        # The pool always sends an idempotency key, but EasyPost does not support them.
+        return parse(self._pool.post(f"/v2{path}", key=uuid4().hex, body=orjson.dumps(body)), model)
+
+    def download(self, url: str) -> LabelDocument:
+        """Fetch a label file. The file host does not receive the API key, and errors omit the unprotected URL."""
+        parts = urlsplit(url)
+        if parts.scheme != "https" and parts[:2] != self._origin:
+            raise OutcomeUnknown("the label was bought, but the URL of its file does not use HTTPS")
+        try:
+            pool = ConnectionPool(f"{parts.scheme}://{parts.netloc}", threads=1, deadline_s=self._timeout_s)
+            with closing(pool):
+                response = pool.get(parts.path + (f"?{parts.query}" if parts.query else ""))
+        except (Transient, Misconfigured) as error:
+            raise OutcomeUnknown(f"the label was bought, but its download failed: {error}") from None
+        for signature, media_type in _FILE_TYPES.items():
+            if response.status == 200 and signature in response.body[:1024]:
+                return LabelDocument(media_type=media_type, content=bytes(response.body))
+        raise OutcomeUnknown(f"the label was bought, but its URL returned status {response.status} and no label file")
+
+    def check(self) -> str:
+        """Verify the API key and return its mode: "test", "live" or "" if its prefix is unknown."""
+        self.get("/trackers?page_size=1", TrackerList)
+        return self._mode
+
+    def close(self) -> None:
+        self._pool.close()
+
+
+def parse(response: HttpResponse, model: type[M]) -> M:
+    """Return the body of a successful response. Only a well-formed 4xx error counts as a rejection."""
+    status = response.status
+    if status == 429:
+        raise RateLimited("EasyPost's rate limit was exceeded", retry_after_s=retry_after_s(response))
+    if status in {401, 402, 403}:
+        advice = "add funds to the account" if status == 402 else "check easypost_api_key"
+        raise Transient(f"EasyPost returned status {status}: {advice}")
+    try:
+        if status in {200, 201}:
+            return model.model_validate_json(response.body)
+        error = ErrorBody.model_validate_json(response.body).error
+    except ValidationError:
+        raise OutcomeUnknown(f"EasyPost returned status {status} with an invalid body") from None
+    if status not in {400, 404, 409, 422} or error.code.endswith(_UNDECIDED):
+        raise OutcomeUnknown(f"EasyPost returned status {status} ({error.code})")
+    raise Rejected(error.code, flatten([error.message, error.errors]))
+
+
+def flatten(message: JsonValue) -> str:
+    """Return an EasyPost message, which may be nested, as one line."""
+    if isinstance(message, dict | list):
+        return " ".join(filter(None, map(flatten, message.values() if isinstance(message, dict) else message)))
+    return "".join(filter(str.isprintable, " ".join(str(message or "").split())))

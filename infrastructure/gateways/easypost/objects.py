@@ -1,0 +1,92 @@
+"""The fields of EasyPost's API objects that the adapter reads."""
+
+from decimal import ROUND_HALF_UP, Decimal
+from typing import Annotated
+
+from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, JsonValue
+
+from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.values import Money
+from orderwright.infrastructure.gateways.responses import Currency, TrackingUrl
+
+ObjectId = Annotated[str, Field(pattern=r"^[A-Za-z0-9_]{1,100}$")]
+Name = Annotated[str, Field(pattern=r"^[^\x00-\x1f]{1,200}$")]
+
+
+class ApiObject(BaseModel):
+    model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
+
+
+class Rate(ApiObject):
+    id: ObjectId
+    carrier: Name
+    service: Name
+    rate: Annotated[str, Field(pattern=r"^[0-9]{1,12}(\.[0-9]{1,8})?$")]
+    currency: Currency
+    delivery_days: int | None = None
+
+    @property
+    def name(self) -> str:
+        return f"{self.carrier}:{self.service}"
+
+    @property
+    def cost(self) -> Money:
+        minor_units = Decimal(self.rate).scaleb(EXPONENTS.get(self.currency, 2))
+        return Money(amount=int(minor_units.to_integral_value(ROUND_HALF_UP)), currency=self.currency)
+
+
+class PostageLabel(ApiObject):
+    created_at: AwareDatetime
+    label_url: Annotated[str, Field(pattern=r"^[!-~]+$")]
+
+
+class TrackingDetail(ApiObject):
+    status: str | None = None
+    datetime: AwareDatetime | None = None
+
+
+class Tracker(ApiObject):
+    status: str
+    shipment_id: ObjectId | None = None
+    public_url: TrackingUrl = None
+    tracking_details: list[TrackingDetail] = []
+
+
+class TrackerList(ApiObject):
+    trackers: list[Tracker]
+
+
+class CarrierMessage(ApiObject):
+    """Explains why a carrier offered no rates."""
+
+    carrier: str | None = None
+    message: JsonValue = None
+
+
+class Shipment(ApiObject):
+    """`postage_label` is required but nullable, so that an incomplete response does not look like "not bought"."""
+
+    id: ObjectId
+    postage_label: PostageLabel | None
+    reference: str | None = None
+    rates: list[Rate] = []
+    messages: list[CarrierMessage] = []
+    selected_rate: Rate | None = None
+    tracking_code: Name | None = None
+    tracker: Tracker | None = None
+    refund_status: str | None = None
+
+    @property
+    def is_voided(self) -> bool:
+        """Whether a refund was accepted. Carriers that bill only scanned labels report `not_applicable`."""
+        return self.refund_status in {"submitted", "refunded", "not_applicable"}
+
+
+class ErrorDetail(ApiObject):
+    code: Name
+    message: JsonValue = None
+    errors: JsonValue = None
+
+
+class ErrorBody(ApiObject):
+    error: ErrorDetail

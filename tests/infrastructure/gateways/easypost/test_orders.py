@@ -1,0 +1,134 @@
+"""Whole orders with EasyPost labels: missing data, labels voided in the dashboard, and tracking."""
+
+from dataclasses import replace
+
+import pytest
+from werkzeug.test import Client
+
+from orderwright.application.settings.startup_settings import load
+from orderwright.commands import CancelOrder, CustomsEntry, ReleaseOrder, SetParcelDetails, ShipParcel
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.outside import NotifyCustomer
+from orderwright.domain.process import Policy
+from orderwright.domain.process.attention import order_items
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from tests.domain.examples import CUPS, ada
+from tests.servers.easypost import error
+from tests.support.shop import drive, expedite_runs
+
+
+@pytest.fixture
+def start(shop, make_router):
+    def start(**settings):
+        configured = make_router(shop.store.carrier_shipments, **settings)
+        router = replace(
+            shop.world.services.gateways(), carrier=configured.carrier, label_defaults=configured.label_defaults
+        )
+        shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files(90))
+        shop.worker(policy=Policy(sender="person"))
+        shop.receive()
+        shop.place_lines("o1", CUPS)
+        settle(shop)
+
+    return start
+
+
+def settle(shop):
+    """Run until all remaining jobs are timers."""
+
+    def is_waiting():
+        return all(run.state == "ready" and run.due_at > shop.store.now() for run in shop.store.runs())
+
+    drive(shop, is_waiting, woken=True)
+
+
+def execute(shop, command):
+    shop.handler.execute(command, actor="test")
+    settle(shop)
+
+
+def poll(shop):
+    expedite_runs(shop)
+    settle(shop)
+
+
+def problems(shop):
+    return " ".join(item.problem for item in order_items(shop.view("o1")))
+
+
+def test_a_hold_names_the_missing_data_until_an_operator_has_entered_it(shop, account, start):
+    start(products="{}")
+    assert "parcel 1 needs the weight; the HS code of line 1 (cup); the country of origin" in problems(shop)
+    execute(shop, SetParcelDetails("o1", weight_g=567))
+    assert "parcel 1 needs the HS code" in problems(shop)
+    assert not account.shipments
+    execute(shop, SetParcelDetails("o1", customs=[CustomsEntry(line=1, hs_code="6912.00", origin_country="PT")]))
+    assert (problems(shop), account.bought()[0]["parcel"]) == ("", {"weight": 20.1})
+    with pytest.raises(CommandRefused, match="already has a label"):
+        execute(shop, SetParcelDetails("o1", weight_g=1))
+
+
+def test_a_rejection_is_shown_without_personal_data(shop, account, start):
+    street = shop.world.key_store.decrypt_person(ada("")).ship_to.street
+    account.faults["buy"].append(error(422, "SHIPMENT.POSTAGE.FAILURE", f"No service to {street.upper()}"))
+    start()
+    assert "SHIPMENT.POSTAGE.FAILURE: No service to (personal)" in problems(shop)
+
+
+def test_a_voided_label_is_replaced_only_after_an_operator_releases_the_order(shop, account, start):
+    start()
+    for count in (1, 2):
+        account.void(account.bought()[-1])
+        poll(shop)
+        assert "was voided at the provider" in problems(shop)
+        assert (shop.view("o1").fulfillments[1].picking, len(account.bought())) == (False, count)
+        execute(shop, ReleaseOrder("o1"))
+        parcel = shop.view("o1").fulfillments[1]
+        assert (parcel.picking, parcel.tracking) == (True, account.bought()[count]["tracking_code"])
+
+
+def test_a_parcel_with_a_voided_label_can_ship_with_another(shop, account, start):
+    start()
+    account.void(account.bought()[0])
+    poll(shop)
+    execute(shop, ShipParcel("o1", tracking="1Z999", carrier="UPS"))
+    assert (problems(shop), len(account.bought()), shop.world.captures()) == ("", 1, {"o1+1": 1})
+
+
+def test_a_label_voided_after_shipment_needs_attention_until_the_parcel_arrives(shop, account, start):
+    start()
+    account.void(account.bought()[0])
+    execute(shop, ShipParcel("o1"))
+    assert "reported as shipped, but its label was voided" in problems(shop)
+    account.scan(account.bought()[0], "delivered")
+    poll(shop)
+    assert shop.closed("o1")
+    assert not problems(shop)
+
+
+def test_a_cancellation_refunds_the_label_and_stops_polling(shop, account, start):
+    start()
+    execute(shop, CancelOrder("o1", reason="customer"))
+    assert account.bought()[0]["refund_status"] == "submitted"
+    assert shop.is_idle()
+    assert "LabelVoided" not in shop.event_types("o1")
+
+
+def test_a_signed_webhook_closes_the_order_before_the_next_poll(shop, account, start, database):
+    start()
+    execute(shop, ShipParcel("o1"))
+    [shipment], [(email, _)] = account.bought(), shop.world.requests(NotifyCustomer)
+    assert dict(email.facts)["tracking_url"] == shipment["tracker"]["public_url"]
+    body, headers = account.scan(shipment, "delivered")
+    values = {**account.settings(), "database_url": database, "broker_url": "memory://", "accept_data_loss": True}
+    with Runtime(load(values, environment={})[0]) as runtime:
+        application, processor = create_webhooks(runtime)
+        statuses = [
+            Client(application).post("/easypost", data=data, headers=headers).status_code
+            for data in (body + b" ", body, body)
+        ]
+        assert (statuses, processor.process_batch()) == ([400, 200, 200], 1)
+    settle(shop)
+    assert shop.closed("o1")
