@@ -191,7 +191,8 @@ def test_the_monitoring_component_exposes_every_role(tmp_path: Path) -> None:
     assert rendered["Deployment-orderwright-metrics"]["spec"]["replicas"] == 1
     for role in ROLES:
         *_, container = containers(rendered[f"Deployment-orderwright-{role}"])
-        assert [port["containerPort"] for port in container["ports"]] == ([9461, 9460] if role == "metrics" else [9461])
+        own_ports = {"metrics": [9460], "api": [8081]}.get(role, [])
+        assert [port["containerPort"] for port in container["ports"]] == [9461, *own_ports]
     pytest.importorskip("kubernetes_validate").validate(
         rendered["NetworkPolicy-orderwright-monitoring"], "1.31", strict=True
     )
