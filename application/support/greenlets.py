@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, cast
 
 from greenlet import getcurrent, greenlet
 
@@ -61,13 +61,14 @@ class GreenletScheduler:
         self._asleep = False
         self._closed = False
         self._unfinished = 0
+        self._idle: list[greenlet] = []
         self._busy_since = float("inf")
         self._next_timeout_check = 0.0
         threading.Thread(target=self._run, name="greenlet-scheduler", daemon=True).start()
 
     def start(self, work: Callable[[], None]) -> None:
-        """Schedule `work` in a new greenlet. It must handle its own exceptions. Thread-safe."""
-        self.call_soon(lambda: _Task(lambda: self._run_task(work), self).switch())
+        """Schedule `work` in a greenlet. It must handle its own exceptions. Thread-safe."""
+        self.call_soon(lambda: (self._idle.pop() if self._idle else _Task(self._run_tasks, self)).switch(work))
 
     def call_soon(self, action: Callable[[], object]) -> None:
         """Schedule a callback on the scheduler thread. Thread-safe."""
@@ -86,12 +87,17 @@ class GreenletScheduler:
         self._closed = True
         self.call_soon(lambda: None)
 
-    def _run_task(self, work: Callable[[], None]) -> None:
-        self._unfinished += 1
-        try:
-            work()
-        finally:
-            self._unfinished -= 1
+    def _run_tasks(self, work: Callable[[], None] | None) -> None:
+        """Run work until given None. Reusing a greenlet takes 3 µs; creating one takes 20 µs."""
+        task = cast("_Task", getcurrent())
+        while work is not None:
+            self._unfinished += 1
+            try:
+                work()
+            finally:
+                self._unfinished -= 1
+            self._idle.append(task)
+            work = task.main_greenlet.switch()
 
     def _run(self) -> None:
         try:
@@ -99,6 +105,8 @@ class GreenletScheduler:
             self._busy_since = time.monotonic()
             while self._run_callbacks():
                 self._resume(self._poll_sockets())
+            while self._idle:
+                self._idle.pop().switch(None)
         except BaseException as error:  # noqa: BLE001 - otherwise all pending calls would hang silently
             self._fail(error)
         finally:
@@ -138,10 +146,10 @@ class GreenletScheduler:
 class _Task(greenlet):
     """A greenlet that switches back to the scheduler's main greenlet while it waits."""
 
-    def __init__(self, work: Callable[[], None], scheduler: GreenletScheduler) -> None:
-        super().__init__(work)
+    def __init__(self, run: Callable[[Callable[[], None]], None], scheduler: GreenletScheduler) -> None:
+        super().__init__(run)
         self._scheduler = scheduler
-        self._main_greenlet = getcurrent()
+        self.main_greenlet = getcurrent()
         self.until = float("inf")
 
     def wait(self, fd: int, event: int, until: float) -> bool:
@@ -149,7 +157,7 @@ class _Task(greenlet):
         self.until = until
         sockets.register(fd, event)
         sockets.waiting[fd] = self
-        is_ready: bool = self._main_greenlet.switch()
+        is_ready: bool = self.main_greenlet.switch()
         del sockets.waiting[fd]
         sockets.unregister(fd)
         return is_ready
@@ -165,7 +173,7 @@ class _Task(greenlet):
             self._scheduler.call_soon(self.switch)
 
         threading.Thread(target=run, name="blocking-call", daemon=True).start()
-        self._main_greenlet.switch()
+        self.main_greenlet.switch()
         return result.result()
 
 

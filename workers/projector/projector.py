@@ -26,6 +26,8 @@ log = structlog.get_logger()
 
 MIN_PAUSE_S = 0.01
 MAX_PAUSE_S = 0.25
+# Under heavy load, a longer pause merges several changes to an order into one row update.
+HEAVY_LOAD_EVENTS, HEAVY_LOAD_PAUSE_S = 1000, 1.0
 HEALTHY_AFTER_S = 2.0  # longer than the interval between database queries, even on standby
 
 
@@ -159,6 +161,8 @@ class Projector:
             return 0.0
         if result.events:
             self._pause_s = MIN_PAUSE_S
+            if result.events >= HEAVY_LOAD_EVENTS:
+                return HEAVY_LOAD_PAUSE_S
             return min(max(MIN_PAUSE_S, elapsed_s), MAX_PAUSE_S)
         self._pause_s = min(self._pause_s * 2, MAX_PAUSE_S)
         return self._pause_s if self._pause_s < MAX_PAUSE_S or result.held_back else self._idle_pause_s()

@@ -38,10 +38,15 @@ RETURNING name
 UPDATE leases SET holder = NULL, since = NULL, expires_at = NULL WHERE holder = %(holder)s RETURNING name
 
 -- name: rows
+-- Checks each owner once, because `holder_is_gone` copies the server's whole lock table.
+WITH owners AS MATERIALIZED (
+    SELECT o.holder, holder_is_gone(o.holder) AS is_gone
+    FROM (SELECT DISTINCT holder FROM leases WHERE holder IS NOT NULL) AS o
+)
 SELECT l.name, coalesce(h.name, 'holder ' || l.holder), l.epoch, l.since, l.expires_at, l.outside,
-    CASE WHEN h.id IS NULL THEN false WHEN h.has_beacon THEN NOT holder_is_gone(h.id) END,
-    l.expires_at > clock_timestamp() AND (l.outside OR NOT holder_is_gone(l.holder))
+    CASE WHEN h.id IS NULL THEN false WHEN h.has_beacon THEN NOT o.is_gone END,
+    l.expires_at > clock_timestamp() AND (l.outside OR NOT o.is_gone)
 FROM leases l
+JOIN owners o ON o.holder = l.holder
 LEFT JOIN holders h ON h.id = l.holder
-WHERE l.holder IS NOT NULL
 ORDER BY l.name
