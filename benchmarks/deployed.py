@@ -4,7 +4,7 @@ Two workers, a relay and a projector run as separate processes, with a durable P
 `orderwright submit` sends Northwind's orders, repeated under new IDs. All their lines are in stock.
 
 In the cases `rate-limit` and `concurrency-limit`, the payment service accepts 100 requests per second or 20 at once.
-It rejects further requests with 429 and `Retry-After: 1`.
+It rejects further requests with 429 and `Retry-After: 1`. Its utilization is measured from its first to its last request.
 """
 
 import argparse
@@ -36,7 +36,9 @@ CLOSED_ORDERS = """
     SELECT count(*) FILTER (WHERE type = 'OrderClosed'), extract(epoch FROM
         max(recorded_at) FILTER (WHERE type = 'OrderClosed') - min(recorded_at) FILTER (WHERE type = 'OrderPlaced')
     )::float FROM events"""
-PAYMENT_CALLS = "SELECT count(*), count(fault) FROM calls WHERE operation IN ('authorize', 'capture')"
+PAYMENT_CALLS = """
+    SELECT count(*), count(fault), (max(at) - min(at)) / 1000.0 FROM calls
+    WHERE operation IN ('authorize', 'capture')"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,13 +146,13 @@ class Pipeline:
         (dead,) = self._row("SELECT count(*) FROM step_runs WHERE state = 'dead'")
         assert (closed, dead) == (orders, 0), f"{closed} of {orders} orders are closed, with {dead} dead letters"
         assert self.simulator.rows("SELECT count(*), count(DISTINCT order_id) FROM captures") == [(orders, orders)]
-        ((calls, rejected),) = self.simulator.rows(PAYMENT_CALLS)
+        ((calls, rejected, calling_s),) = self.simulator.rows(PAYMENT_CALLS)
         return Result(
             orders_per_s=orders / elapsed_s,
             cpu_ms={role: seconds / orders * 1000 for role, seconds in used.items()},
             wal_bytes=wal_bytes / orders,
             worker_mb=max(map(peak_mb, pids["worker"])),
-            payment_calls_per_s=(calls - rejected) / elapsed_s,
+            payment_calls_per_s=(calls - rejected) / calling_s,
             rejected_share=rejected / calls,
             breaker_openings=self._row("SELECT count(*) FROM breaker_transitions WHERE after = 'open'")[0],
         )

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from orderwright.application.ports.health_queries import LimitCause
 
-MIN_WINDOW_S = 0.25
+MIN_WINDOW_S = 0.3
 MIN_SAMPLES = 5  # per operation and window, for a usable median
 TARGET_FACTOR = 1.75
 TARGET_MARGIN_S = 0.02
@@ -31,7 +31,7 @@ SUCCESSES_PER_STEP = 250
 SECONDS_PER_STEP = 8.0  # growth over time, which lets a worker with a small share catch up
 MAX_STRAY_FAILURES, MAX_FAILURE_SHARE = 3, 0.05
 SLOW_GROWTH_S = 30.0
-MAX_PAUSE_S = 1.0
+SHORT_PAUSE_S, MAX_PAUSE_S = 0.1, 1.0
 PERSISTENT_REJECTION_S = 60.0
 IDLE_S = 5.0
 
@@ -57,6 +57,7 @@ class AdaptiveLimit:
 
     def __init__(self, *, initial: int, ceiling: int, max_latency_s: float, now: float) -> None:
         self.cause: LimitCause = "growing"
+        self.rejection_pause_s = 0.0  # how long the slot of a rejected call must stay unused
         self._initial = min(initial, ceiling)
         self._ceiling = ceiling
         self._max_latency_s = max_latency_s
@@ -68,6 +69,7 @@ class AdaptiveLimit:
         self._last_call_at = now
         self._measure_from = float("-inf")
         self._slow_growth_until = float("-inf")
+        self._rejected_at = float("-inf")
         self._rejected_since: float | None = None
 
     @property
@@ -107,7 +109,9 @@ class AdaptiveLimit:
         self._count_call(now)
 
     def record_rejection(self, now: float) -> None:
-        """Record a rate limit response. The caller must leave that call's slot unused for `MAX_PAUSE_S`."""
+        """Record a rate limit response."""
+        is_repeated = self._rejected_since is not None or now - self._rejected_at < MAX_PAUSE_S
+        self.rejection_pause_s, self._rejected_at = MAX_PAUSE_S if is_repeated else SHORT_PAUSE_S, now
         lowest = min(1.0, self._mean_latency_s / MAX_PAUSE_S) or 1.0
         self._limit = max(lowest, self._limit - self._step())
         self.cause, self._slow_growth_until, self._last_call_at = "rejections", now + SLOW_GROWTH_S, now
@@ -133,8 +137,8 @@ class AdaptiveLimit:
         self._window = _Window(self._last_call_at)
 
     def _step(self) -> float:
-        """Return one slot, but between a twelfth and a fifth of the limit."""
-        return min(max(1.0, self._limit / 12), self._limit / 5)
+        """Return at most one slot, so that a burst of rejections removes only the excess calls."""
+        return min(1.0, self._limit / 5)
 
     def _lower_to(self, limit: float) -> None:
         self._limit = min(self._limit, max(self._initial, limit))

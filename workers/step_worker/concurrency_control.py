@@ -54,7 +54,7 @@ class ConcurrencyControl:
 
     def pause_after(self, response: Answer | Exception) -> float:
         """Return the seconds for which the slot of this call must stay unused."""
-        return MAX_PAUSE_S if isinstance(response, RateLimited) else self._limit.pause_s
+        return self._limit.rejection_pause_s if isinstance(response, RateLimited) else self._limit.pause_s
 
     def poll(self, *, is_healthy: bool) -> None:
         """Discard the limit's growth if it is unused, or if the circuit breaker has just tripped."""

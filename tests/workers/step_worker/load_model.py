@@ -8,7 +8,7 @@ from random import Random
 
 from orderwright.infrastructure.simulator.capacity import CapacityTracker
 from orderwright.infrastructure.simulator.settings import Capacity
-from orderwright.workers.step_worker.adaptive_limit import MAX_PAUSE_S, AdaptiveLimit
+from orderwright.workers.step_worker.adaptive_limit import AdaptiveLimit
 
 TIMEOUT_S = 5.0
 NETWORK_S = 0.002
@@ -89,7 +89,7 @@ class LoadModel:
         else:
             limit.record_rejection(self.now)
             self.outcomes["sent to breaker"] += limit.is_always_rejected(self.now)
-        self._schedule(MAX_PAUSE_S if outcome == "rejected" else limit.pause_s, self._free_slot, limit)
+        self._schedule(limit.rejection_pause_s if outcome == "rejected" else limit.pause_s, self._free_slot, limit)
 
     def _free_slot(self, limit):
         self._used_slots[limit] -= 1

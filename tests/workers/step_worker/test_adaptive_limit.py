@@ -32,6 +32,11 @@ def test_workers_use_a_limited_service_fully_with_few_rejections(workers, latenc
     assert model.outcomes["sent to breaker"] == 0
 
 
+def test_a_burst_of_rejections_removes_only_the_excess_calls():
+    model = grown(capacity=Capacity(concurrent=60))
+    assert model.run(10) >= 0.9 * 60 / 0.3
+
+
 def test_limit_grows_again_after_a_rate_limit_is_lifted():
     model = grown(capacity=Capacity(per_s=10))
     model.run(20)
