@@ -18,7 +18,7 @@ class ConcurrencyControl:
         self, pool: CallPool, clock: Callable[[], float], *, initial: int, ceiling: int, max_latency_s: float
     ) -> None:
         origin = time.time() - clock()  # gives all workers the same time scale
-        self._now = lambda: origin + clock()
+        self._now: Callable[[], float] = lambda: origin + clock()
         self._pool = pool
         self._limit = AdaptiveLimit(initial=initial, ceiling=ceiling, max_latency_s=max_latency_s, now=self._now())
         self._lock = threading.Lock()

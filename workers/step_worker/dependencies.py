@@ -47,8 +47,8 @@ class Dependencies:
     """The collaborators of `WorkerLoop`.
 
     `prepare` receives requests before they are sent. `grants` is either `breakers` or a rate limiter that wraps it.
-    `job_limits` returns the most jobs to claim for each service that is rejecting calls.
-    `clock` returns monotonic seconds, and `random` returns a value in [0, 1).
+    `job_limits` returns the most jobs to claim for each service that is rejecting calls. `has_backlog` returns
+    whether calls to a service are queued. `clock` returns monotonic seconds, and `random` returns a value in [0, 1).
     """
 
     store: WorkerStore
@@ -62,5 +62,6 @@ class Dependencies:
     prepare: Callable[[Iterable[Request]], object] = lambda _requests: None
     telemetry: Telemetry = NO_TELEMETRY
     job_limits: Callable[[], Mapping[str, int]] = dict
+    has_backlog: Callable[[str], bool] = lambda _service: False
     clock: Callable[[], float] = time.monotonic
     random: Callable[[], float] = default_rng.random

@@ -166,11 +166,14 @@ class Claims:
         self._more_is_due = claimed >= limit
 
     def _claim_granted(self) -> None:
-        """Claim as many runs of limited services as the shared grants allow."""
+        """Claim as many runs of limited services as the shared grants allow.
+
+        Take no grants while calls are queued: they would start together later, and exceed the permitted rate.
+        """
         now, grants = self._deps.clock(), self._deps.grants
         for dependency in sorted(grants.limited()):
             steps = steps_calling(dependency, self._active_steps())
-            limit = min(self._claim_limit(), self._bulkhead().free_for(dependency))
+            limit = 0 if self._deps.has_backlog(dependency) else self._claim_limit()
             if self._poison_runs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)

@@ -136,6 +136,10 @@ class CallDispatcher:
         throttled = [name for name, control in self._controls.items() if control.cause == "rejections"]
         return {name: JOBS_PER_SLOT * self._pools[name].size for name in throttled}
 
+    def has_backlog(self, service: str) -> bool:
+        """Return whether calls are queued that would start in a burst if the service's limit grew."""
+        return service in self._controls and self._pools[service].demand() > self._pools[service].size
+
     def saturated(self) -> list[SaturatedService]:
         """Return the services whose calls have to wait for the concurrency limit."""
         throttled = self.job_limits()  # most of their jobs wait in the database

@@ -104,6 +104,7 @@ class StepWorker:
             wakeups=wakeups or UnfilteredWakeUps(),
             prepare=prepare,
             job_limits=self.calls.job_limits,
+            has_backlog=self.calls.has_backlog,
             telemetry=telemetry,
         )
         self.loop = WorkerLoop(deps, settings)

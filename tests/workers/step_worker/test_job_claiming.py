@@ -51,6 +51,8 @@ class Worker:
 
     def __init__(self, *, in_flight: int = 1000) -> None:
         self.seconds = 0.0
+        self.backlogged: set[str] = set()
+        self.job_limits: dict[str, int] = {}
         self.store = MemoryStore(Clock())
         self.in_flight = ClaimedJobs()
         self.breakers = PaymentLimited()
@@ -65,6 +67,8 @@ class Worker:
             breakers=self.breakers,
             grants=self.breakers,
             clock=lambda: self.seconds,
+            has_backlog=lambda service: service in self.backlogged,
+            job_limits=lambda: self.job_limits,
         )
         self.claims = Claims(deps, WorkerSettings(name="w", in_flight=in_flight), self.in_flight, Counters())
 
@@ -108,6 +112,22 @@ def test_claims_do_not_exceed_grants(worker: Worker) -> None:
     worker.want(Step.LABEL, 1)
     worker.poll(3)
     assert set(worker.poll(30)) <= {"label"}
+
+
+def test_no_grants_are_taken_while_calls_are_queued(worker: Worker) -> None:
+    worker.want(Step.CAPTURE, 100)
+    worker.backlogged.add("payment")
+    assert worker.poll(5) == {}
+    worker.backlogged.clear()
+    assert worker.poll(1) == {"capture": 4}
+
+
+def test_claims_stop_at_the_job_limit_of_a_service(worker: Worker) -> None:
+    worker.want(Step.LABEL, 1)
+    worker.poll(1)
+    worker.job_limits["carrier"] = 10
+    worker.want(Step.LABEL, 100)
+    assert worker.poll(50) == {"label": 10}
 
 
 def test_stale_wakeup_is_acknowledged_and_run_stays_ready() -> None:

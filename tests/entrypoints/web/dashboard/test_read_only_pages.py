@@ -33,6 +33,7 @@ def test_pipeline_shows_queued_jobs_by_step(shop: PostgresShop, admin: Browser) 
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     page = " ".join(admin.page("/pipeline").text.split())
     assert "The oldest due job has waited for 1 h" in page
+    assert "no job is running. Next step: start a worker" in page
     assert "Assess the fraud risk 2 1 h 0 0" in page
 
 
