@@ -56,8 +56,15 @@ def confirm(context: RequestContext, subject: str, dry_run: Callable[[], Preview
     return Page("confirm.html", data, 409 if changed else 200)
 
 
-def confirm_command(
-    context: RequestContext, command: Command, success: Redirect, *, subject: str, action: str = "", warning: str = ""
+def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
+    context: RequestContext,
+    command: Command,
+    success: Redirect,
+    *,
+    subject: str,
+    action: str = "",
+    warning: str = "",
+    details: Sequence[str] = (),
 ) -> ViewResult:
     """Run a command after confirmation. `action` starts the summary, for example `Cancel {units}`."""
     if "confirmed" not in context.request.form:
@@ -72,7 +79,7 @@ def confirm_command(
         return Preview(
             summary=describe(effect, action),
             effect=effect,
-            details=_unit_texts(effect.units) if len(effect.units) > MAX_INLINE_LINES else (),
+            details=[*(_unit_texts(effect.units) if len(effect.units) > MAX_INLINE_LINES else ()), *details],
             warning=f"{warning} This cannot be undone.".strip(),
             apply=lambda: run_command(context, command, success, action, effect),
         )

@@ -19,7 +19,7 @@ E = TypeVar("E", bound=StrEnum)
 _ID = re.compile(r"[0-9a-f]{32}")
 _UNITS = re.compile(r"[0-9]{1,9}")
 _AMOUNT = re.compile(r"([0-9]{1,12})(?:([.,])([0-9]+))?")
-_LINE = re.compile(r"line-([0-9]{1,6})")
+_POSITION = re.compile(r"[0-9]{1,18}")
 
 
 def note(request: Request) -> str:
@@ -47,15 +47,15 @@ def number(request: Request, name: str, *, maximum: int) -> int:
     return int(text)
 
 
-def parse_major_units(text: str, currency: str) -> int:
+def parse_major_units(text: str, currency: str, *, field: str = "amount", allow_zero: bool = False) -> int:
     """Convert an amount such as `20`, `20.5` or `20,50` to minor units. Reject possible thousands separators."""
     match, decimals = _AMOUNT.fullmatch(text.strip()), EXPONENTS[currency]
     whole, separator, fraction = match.groups("") if match else ("", "", "")
     if not whole or len(fraction) > decimals or (separator == "," and len(fraction) == 3):
         example = f"1200 or 12.{'5'.ljust(decimals, '0')}" if decimals else "1200"
-        raise CommandRefused(f"enter {currency} without thousands separators, such as {example}", field="amount")
-    if not (amount := int(whole + fraction.ljust(decimals, "0"))):
-        raise CommandRefused("must be more than zero", field="amount")
+        raise CommandRefused(f"enter {currency} without thousands separators, such as {example}", field=field)
+    if not (amount := int(whole + fraction.ljust(decimals, "0"))) and not allow_zero:
+        raise CommandRefused("must be more than zero", field=field)
     return amount
 
 
@@ -74,18 +74,24 @@ def idempotency_key(request: Request) -> str:
     return form_id
 
 
-def lines(request: Request) -> list[tuple[int, int]]:
-    """Return (line number, quantity) for each line with a quantity above 0."""
-    return list(_lines(request))
+def lines(request: Request, prefix: str = "line") -> list[tuple[int, int]]:
+    """Return (line number, quantity) for each field `PREFIX-NUMBER` with a quantity above 0."""
+    return list(_lines(request, prefix))
 
 
-def _lines(request: Request) -> Iterator[tuple[int, int]]:
+def _lines(request: Request, prefix: str) -> Iterator[tuple[int, int]]:
     for name, text in request.form.items():
-        if (line := _LINE.fullmatch(name)) and (text := text.strip()):
+        if (line := re.fullmatch(prefix + "-([0-9]{1,6})", name)) and (text := text.strip()):
             if not _UNITS.fullmatch(text):
                 raise CommandRefused("must be a whole number of units, without separators", field=name)
             if int(text):
                 yield int(line[1]), int(text)
+
+
+def page_position(request: Request) -> int | None:
+    """Parse a list's `before` parameter. A missing or invalid value selects the first page."""
+    text = request.args.get("before", "").strip()
+    return int(text) if _POSITION.fullmatch(text) else None
 
 
 def parse_id(text: str, field: str = "order") -> str:

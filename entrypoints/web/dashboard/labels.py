@@ -13,6 +13,8 @@ __all__ = [
     "FULFILLMENTS",
     "NAVIGATION",
     "PAYMENTS",
+    "RETURN_ACTIONS",
+    "RETURN_TONES",
     "SERVICES",
     "STAGES",
     "STEPS",
@@ -29,6 +31,7 @@ NAVIGATION: Mapping[str, str] = {
     "attention": "Home",
     "orders": "Orders",
     "warehouse": "Warehouse",
+    "returns": "Returns",
     "dead_letters": "Dead letters",
     "pipeline": "Pipeline",
     "stock": "Stock",
@@ -85,6 +88,18 @@ TONES: Mapping[str, str] = {
     **dict.fromkeys(("unpaid", "overcharged", "lost", "dead", "open", "stopped"), "danger"),
 }
 """Badge colors by status. Other statuses are gray."""
+RETURN_TONES: Mapping[str, str] = {
+    "requested": "warning",
+    "approved": "info",
+    "received": "warning",
+    "settled": "success",
+}
+RETURN_ACTIONS: Mapping[str, Mapping[str, str]] = {
+    "requested": {"approve_return": "Approve", "reject_return": "Reject"},
+    "received": {"settle_return": "Settle"},
+    "label": {"buy_return_label": "Buy label"},
+}
+"""Button titles by route name, for each problem in the key of a needs-attention item, such as `return-1-received`."""
 BREAKERS: Mapping[str, str] = {
     "closed": "closed: calls allowed",
     "open": "open: calls blocked",

@@ -1,10 +1,12 @@
 """Dashboard forms that change an order and record which signed-in user made the change."""
 
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import timedelta
 from enum import StrEnum
 
 import orjson
+from werkzeug import Request
 
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
@@ -15,6 +17,7 @@ from orderwright.application.submission import parse_amount, parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
+from orderwright.domain.values import Address
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.forms import (
     choice,
@@ -108,8 +111,7 @@ def collect(context: RequestContext, order_id: str) -> ViewResult:
 
 def address(context: RequestContext, order_id: str) -> Redirect:
     """Change the shipping address."""
-    fields = {name: text for name in ADDRESS if (text := context.request.form.get(name, "").strip())}
-    command = ChangeAddress(order_id, address=parse_ship_to(orjson.dumps(fields)), note=note(context.request))
+    command = ChangeAddress(order_id, address=parse_address(context.request), note=note(context.request))
     return _submit(context, command, "Unshipped units will go to the new address.")
 
 
@@ -120,12 +122,26 @@ def parcel(context: RequestContext, number: int, order_id: str) -> ViewResult:
     return confirm_on_order(context, command, f"Parcel {number} was {outcome}.", f"Record {{units}} as {outcome}")
 
 
+def parse_address(request: Request) -> Address:
+    """Parse the fields of a shipping address."""
+    fields = {name: text for name in ADDRESS if (text := request.form.get(name, "").strip())}
+    return parse_ship_to(orjson.dumps(fields))
+
+
 def confirm_on_order(
-    context: RequestContext, command: OrderCommand, success: str, action: str = "", *, warning: str = ""
+    context: RequestContext,
+    command: OrderCommand,
+    success: str,
+    action: str = "",
+    *,
+    warning: str = "",
+    details: Sequence[str] = (),
 ) -> ViewResult:
     """Run a command after confirmation, then return to its order."""
     done = Redirect(success, "order", {"order_id": command.order_id})
-    return confirm_command(context, command, done, subject=f"Order {command.order_id}", action=action, warning=warning)
+    return confirm_command(
+        context, command, done, subject=f"Order {command.order_id}", action=action, warning=warning, details=details
+    )
 
 
 def _refund_amount(context: RequestContext, order_id: str) -> int | None:

@@ -8,11 +8,13 @@ from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.order_detail import OrderDetail
 from orderwright.application.queries.point_in_time import parse_as_of
+from orderwright.application.queries.returns import return_entry
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
 from orderwright.domain.values import by_line
@@ -38,6 +40,10 @@ def show(context: RequestContext, order_id: str) -> Page:
         "changes": changes(before, order) if as_of else [],
         "actions": [] if as_of else _possible_actions(order),
         "cancelled": by_line(view.order.cancelled),
+        "claimable": [
+            number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
+        ],
+        "return_entries": [return_entry(view, number) for number in view.returns.by_number],
         "breakdown": price_breakdown(require_placed(view)),
         "payments": list(payment_records(order)),
         "tracking_url": context.services.tracking_url,
@@ -59,8 +65,8 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "order": order.summary,
         "number": number,
         "customer": order.person if context.reveals_personal_data() else None,
-        "cancellable": _lines(order, _cancellable_units(order.view)),
-        "refundable": _lines(order, refundable_units(order.view)),
+        "cancellable": form_lines(order, _cancellable_units(order.view)),
+        "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
         "shipping": require_placed(order.view).shipping.amount,
         "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
@@ -96,6 +102,7 @@ def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:
         ("hold", "Hold", is_unshipped),
         ("address", "Change address", is_unshipped),
         ("cancel", "Cancel", is_unshipped),
+        ("create_return", "Create return", bool(eligibility.returnable_units(view))),
         ("refund", "Refund", refundable_amount(view) > 0),
     )
     return [(route, label) for route, label, is_possible in actions if is_possible]
@@ -105,7 +112,8 @@ def _cancellable_units(view: OrderView) -> Counter[int]:
     return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 
-def _lines(order: OrderDetail, quantities: Counter[int]) -> list[dict[str, Any]]:
+def form_lines(order: OrderDetail, quantities: Counter[int]) -> list[dict[str, Any]]:
+    """Describe the order lines that a form offers, with their available quantities."""
     return [
         {"number": line.number, "sku": decode_id(line.sku), "name": line.name, "quantity": quantities[line.number]}
         for line in order.lines

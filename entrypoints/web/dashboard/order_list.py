@@ -12,7 +12,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
-from orderwright.entrypoints.web.dashboard.forms import field_errors, parse_id
+from orderwright.entrypoints.web.dashboard.forms import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.labels import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
@@ -22,7 +22,6 @@ MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
-_MAX_POSITION_DIGITS = 18
 
 
 def index(context: RequestContext) -> Page:
@@ -31,7 +30,11 @@ def index(context: RequestContext) -> Page:
     errors, orders = {}, []
     try:
         criteria = _criteria(context)
-        orders = list(queries.orders.find(criteria, limit=PAGE_SIZE, before=_before(context), personal_data=revealed))
+        orders = list(
+            queries.orders.find(
+                criteria, limit=PAGE_SIZE, before=page_position(context.request), personal_data=revealed
+            )
+        )
     except CommandRefused as error:
         errors = field_errors(error)
     if revealed:
@@ -92,12 +95,3 @@ def _one_of(context: RequestContext, name: str) -> str | None:
     if value is not None and value not in [str(option) for option in FILTERS[name]]:
         raise CommandRefused(f"unknown {name} {value[:40]!a}; choose one from the list of filter values", field=name)
     return value
-
-
-def _before(context: RequestContext) -> int | None:
-    before = context.query_param("before")
-    return (
-        int(before)
-        if before and before.isascii() and before.isdecimal() and len(before) <= _MAX_POSITION_DIGITS
-        else None
-    )

@@ -18,6 +18,8 @@ from orderwright.entrypoints.web.dashboard import (
     parcel_details,
     pipeline,
     reports,
+    return_actions,
+    return_pages,
     search,
     stock,
     warehouse,
@@ -52,6 +54,8 @@ def _action(path: str, name: str, view: Callable[..., ViewResult], form: Callabl
     return Route(path, f"{name}_form", OPERATE, show), Route(path, name, OPERATE, view, "POST", show)
 
 
+_return_action = partial(_action, form=return_pages.action_form)
+
 ROUTES = (
     Route("/attention", "attention", LOOK, attention.index),
     *_action("/dismiss/<key:order_id>", "dismiss", attention.dismiss, attention.item_form),
@@ -78,6 +82,16 @@ ROUTES = (
     *_action("/ready/<int:number>/<key:order_id>", "ready", warehouse.ready, warehouse.report_form),
     *_action("/collected/<int:number>/<key:order_id>", "collected", warehouse.collected, warehouse.report_form),
     *_action("/short/<int:number>/<key:order_id>", "short", warehouse.short, warehouse.report_form),
+    Route("/returns", "returns", LOOK, return_pages.index),
+    *_return_action("/create-return/<key:order_id>", "create_return", return_actions.create),
+    *_return_action("/approve-return/<int:number>/<key:order_id>", "approve_return", return_actions.approve),
+    *_return_action("/reject-return/<int:number>/<key:order_id>", "reject_return", return_actions.reject),
+    *_return_action("/cancel-return/<int:number>/<key:order_id>", "cancel_return", return_actions.cancel),
+    *_return_action("/receive-return/<int:number>/<key:order_id>", "receive_return", return_actions.receive),
+    *_return_action("/settle-return/<int:number>/<key:order_id>", "settle_return", return_actions.settle),
+    *_return_action("/buy-return-label/<int:number>/<key:order_id>", "buy_return_label", return_actions.buy_label),
+    *_return_action("/resolve-parcel/<int:number>/<key:order_id>", "resolve_parcel", return_actions.resolve_parcel),
+    *_return_action("/resolve-replacement/<key:order_id>", "resolve_replacement", return_actions.resolve_replacement),
     Route("/dead-letters", "dead_letters", LOOK, dead_letters.index),
     Route("/dead-letters", "dead_letters_bulk", ADMINISTER, dlq_bulk.process_batch, "POST", dead_letters.index),
     Route("/dead-letter/<int:letter_id>", "dead_letter", LOOK, dead_letters.show),

@@ -161,7 +161,11 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
     page = admin.page("/order/o1").text
     assert "Finished (" in page
     assert "took " in page
-    assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == ["/refund/o1"]
+    assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == [
+        "/create-return/o1",
+        "/refund/o1",
+        "/resolve-parcel/1/o1",
+    ]
     assert "email sent: parcel 1 shipped" in page
     rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount_major="many")
     assert rejected.status_code == 409

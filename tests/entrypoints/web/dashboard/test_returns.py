@@ -1,0 +1,72 @@
+"""Returns, exchanges and reshipments through the dashboard's forms."""
+
+import pytest
+
+from orderwright import commands
+from orderwright.domain.values import OrderLine
+from tests.entrypoints.web.dashboard.browser import ParsedPage
+from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.support.shop import drive
+
+TIMES = "\N{MULTIPLICATION SIGN}"
+
+
+@pytest.fixture(autouse=True)
+def delivered(shop):
+    shop.receive("cup", 3)
+    shop.place_lines("o1", OrderLine(number=1, sku="cup", quantity=3, amount=3000))
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), woken=True)
+
+
+def text(response):
+    return ParsedPage(response.text).text.replace(TIMES, "x")
+
+
+def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
+    assert "enter at least one unit" in text(admin.review("/order/o1", "/create-return/"))
+    admin.follow(admin.submit("/order/o1", "/create-return/", **{"line-1": "2"}))
+    catch_up(database)
+    fields = {"damaged-1": "1", "resolution": "refund"}
+    assert "Fee: enter EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
+    review = admin.review("/returns?status=approved", "/receive-return/", fee="2.50", **fields)
+    assert "Receive 2 units (1 written off), settle 2 x cup and refund EUR 17.50, add 1 x cup" in text(review)
+    assert not shop.view("o1").payment.refunds
+    assert "Refund of EUR 17.50, after a fee of EUR 2.50" in admin.follow(admin.confirm(review))
+    assert "already submitted" in admin.follow(admin.confirm(review))
+    assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
+    assert "No approved returns" in admin.page("/returns?status=approved").text
+
+
+def test_requests_are_reviewed_and_exchanged_from_the_needs_attention_list(shop, admin, database):
+    for _ in range(3):
+        shop.handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="shop")
+    catch_up(database)
+    admin.follow(admin.submit("/attention", "/approve-return/1/"))
+    admin.follow(admin.submit("/attention", "/reject-return/2/"))
+    admin.follow(admin.submit("/order/o1", "/cancel-return/3/"))
+    admin.follow(admin.submit("/order/o1", "/receive-return/1/"))
+    catch_up(database)
+    review = admin.review("/attention", "/settle-return/1/", resolution="replace", **{"sku-1": "pot"})
+    assert "Line 1 is exchanged for pot" in text(review)
+    admin.follow(admin.confirm(review))
+    assert [item.status for item in shop.view("o1").returns.by_number.values()] == ["settled", "rejected", "cancelled"]
+    assert shop.view("o1-R1").order.placed.lines[0].sku == "pot"
+    assert "/order/o1-R1" in admin.page("/order/o1").links
+    assert "/order/o1" in admin.page("/order/o1-R1").links
+
+
+def test_a_reshipment_asks_about_earlier_refunds_and_can_be_refunded_after_cancellation(shop, admin):
+    shop.handler.execute(commands.RefundOrder("o1", lines={1: 1}), actor="staff")
+    address = {"name": "Test Customer", "street": "Weg 2", "postal_code": "1010", "city": "Wien", "country": "AT"}
+    question = admin.review("/order/o1", "/resolve-parcel/1/", problem="damaged", resolution="replace", **address)
+    assert "Deduct them" in text(question)
+    review = admin.confirm(question, earlier_refunds="deduct")
+    assert "Replace 2 x cup and create order o1-R1 free of charge" in text(review)
+    admin.follow(admin.confirm(review))
+    assert shop.view("o1-R1").order.placed.country == "AT"
+    shop.handler.execute(commands.CancelOrder("o1-R1"), actor="staff")
+    drive(shop, lambda: shop.closed("o1-R1"), woken=True)
+    assert "refund EUR 20.00" in admin.follow(
+        admin.submit("/order/o1-R1", "/resolve-replacement/", resolution="refund")
+    )
