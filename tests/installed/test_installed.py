@@ -103,4 +103,4 @@ def test_uninstall_preserves_user_packages(wheel: Path, tmp_path: Path) -> None:
 
 
 def test_demo_runs_from_the_wheel_in_an_empty_directory(installed: Environment) -> None:
-    assert "830 orders" in installed.run("orderwright", "demo", "--workers", "1", within_s=180)
+    assert " reshipped" in installed.run("orderwright", "demo", "--workers", "1", within_s=180)

@@ -1,9 +1,12 @@
 """Exchanges and reshipments, and what can happen to their linked orders."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.application.privacy.erasure import _blockers
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import BuyLabel
 from tests.domain.examples import OSLO, eur
@@ -86,3 +89,16 @@ def test_an_erased_customer_gets_a_refund_but_no_replacement(lost, monkeypatch):
         lost.do(RESHIP)
     lost.do(c.ResolveParcel("o1", resolution="refund"))
     assert lost.amounts("refunds") == [4000]
+
+
+def test_an_open_return_and_an_unresolved_replacement_block_the_erasure(delivered):
+    def blockers(order_id):
+        return list(_blockers([SimpleNamespace(order_id=order_id, is_open=False)], delivered.store))
+
+    delivered.do(c.CreateReturn("o1"))
+    assert blockers("o1") == ["order o1 has an open return"]
+    delivered.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="replace"))
+    delivered.do(c.CancelOrder("o1-R1"))
+    assert blockers("o1-R1")
+    delivered.do(c.ResolveCancelledReplacement("o1-R1", resolution="none"))
+    assert blockers("o1") == blockers("o1-R1") == []

@@ -76,6 +76,7 @@ def _free_line(line: OrderLine, quantity: int, sku: str) -> OrderLine:
         amount=0,
         tax=0,
         share=0,
+        line_id="",
         discount=line.customs_value() * quantity // line.quantity,
         weight_g=-(-line.weight_g * quantity // line.quantity),
     )

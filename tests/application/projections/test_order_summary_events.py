@@ -9,7 +9,6 @@ from orderwright.domain.returns import ReturnEvent
 IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *(event.__name__ for event in get_args(ReturnEvent)),
-    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *("CaptureStarted", "VoidStarted", "VoidFailed", "Disputed", "DisputeDecided"),
     *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),
