@@ -140,14 +140,14 @@ def save_label(
     *,
     order_id: OrderId,
     number: Number,
-    output: Annotated[Path, typer.Option(help="the file to write", dir_okay=False)],
+    path: Annotated[Path, typer.Option("--output", help="the file to write", dir_okay=False)],
 ) -> None:
     """Save a return's label to a file. It contains the customer's address."""
     with cli.runtime() as runtime:
         document = runtime.queries.label_documents.of_return(checked_id(order_id), number)
-    output.touch(mode=0o600)
-    output.write_bytes(document.content)
-    cli.echo(f"wrote {output} ({document.media_type})")
+    path.touch(mode=0o600)
+    path.write_bytes(document.content)
+    cli.echo(f"wrote {path} ({document.media_type})")
 
 
 @command(app, "receive")

@@ -54,7 +54,9 @@ def count_outcomes(evidence: Evidence, prefix: str) -> dict[str, int]:
         "acknowledged": len(acknowledged),
         "ok": len(acknowledged & placed.keys()),
         "lost": len(acknowledged - placed.keys()),
-        "unexpected": len(placed.keys() - attempted),
+        "unexpected": len(
+            placed.keys() - attempted - {event.subject for event in evidence.of_type("ReplacementLinked")}
+        ),
         "duplicated": duplicates,
         "recovered": len((attempted - acknowledged) & placed.keys()),
     }

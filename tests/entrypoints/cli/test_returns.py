@@ -57,6 +57,25 @@ def test_a_return_a_reshipment_and_its_refund_are_listed(shop, cli, database):
     assert "replacement for return 2 of order o1" in cli("orders show #7").output
 
 
+def test_requests_are_reviewed_and_a_cancelled_return_has_no_label(cli):
+    for number, decision in enumerate(("reject", "approve"), 1):
+        cli("returns create o1 --all --requested")
+        cli(f"returns {decision} o1 {number}")
+    cli("returns buy-label o1 2")
+    assert "not bought yet" in cli("returns label o1 2 --output label.pdf", code=3).output
+    cli("returns cancel o1 2")
+    assert "must not be used" in cli("returns label o1 2 --output label.pdf", code=3).output
+
+
+def test_a_cancelled_exchange_is_refunded(shop, cli):
+    cli("returns create o1 --line 2:1")
+    cli("returns receive o1 1 --write-off")
+    cli("returns settle o1 1 --exchange --sku 2:kettle")
+    cli("orders cancel o1-R1")
+    drive(shop, shop.is_idle, woken=True)
+    assert "1 x kettle, refund EUR 30.00" in cli("returns resolve-cancelled o1-R1 --refund").output
+
+
 def test_nothing_is_assumed_about_goods_or_money(cli):
     for line in ("create o1", "receive o1 1", "settle o1 1", "settle o1 1 --refund --exchange"):
         assert "specify" in cli(f"returns {line}", code=2).output
