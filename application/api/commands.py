@@ -10,8 +10,10 @@ from msgspec import Meta, Struct, convert, structs, to_builtins
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import MAX_INTEGER, Id, Number
 from orderwright.application.commands.command import Command
+from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address
 
@@ -76,9 +78,14 @@ def operation_name(kind: type[Command]) -> str:
 
 def command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
     """Return the function of the operation that executes this command."""
-    fields = inspect.signature(kind).parameters
+    fields = dict(inspect.signature(kind).parameters)
+    if kind is RefundOrder:  # without a default value, an explicit false differs from an omitted field
+        fields["shipping"] = fields["shipping"].replace(annotation=bool | None, default=None)
 
     def execute(context: Context, *, dry_run: bool = False, **values: Any) -> CommandResponse:  # noqa: ANN401
+        if kind is RefundOrder and values.get("shipping") is False and not values.keys() & {"lines", "amount"}:
+            reason = "false needs lines or an amount; omit it to refund everything, including the shipping cost"
+            raise CommandRefused(reason, field="shipping")
         for name, value in values.items():
             if fields[name].annotation in _ROW_TYPES:
                 values[name] = tuple(map(structs.astuple, value))
@@ -107,6 +114,8 @@ def command_arguments(command: Command) -> dict[str, Any]:
     arguments = {}
     for name, field in inspect.signature(type(command)).parameters.items():
         value, row_type = getattr(command, name), _ROW_TYPES.get(field.annotation)
+        if value is field.default:
+            continue
         if row_type and value is not None:
             value = [row_type(*row) for row in (value.items() if isinstance(value, Mapping) else value)]
         arguments[name] = value

@@ -80,9 +80,9 @@ def _closed(envelope: Envelope[order.OrderClosed], view: OrderView) -> payloads.
 def _parcel(envelope: Envelope[Any], view: OrderView) -> payloads.Parcel:
     number = envelope.parcel or 0
     parcel = view.fulfillments[number]
+    if isinstance(envelope.event, fulfillment.SentAnyway):
+        parcel = parcel.as_reported(envelope.event)
     carrier, tracking = (parcel.carrier, parcel.tracking) if parcel.is_numbered else (None, None)
-    if isinstance(envelope.event, fulfillment.SentAnyway) and envelope.event.tracking != parcel.tracking:
-        carrier, tracking = envelope.event.carrier, envelope.event.tracking
     return payloads.Parcel(
         order_id=decode_id(view.order_id),
         parcel=number,

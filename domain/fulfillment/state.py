@@ -122,6 +122,13 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
             return ""
         return (self.stood_down and self.tracking) or self.spare
 
+    def as_reported(self, event: SentAnyway) -> "Fulfillment":
+        """Return a cancelled parcel as it shipped, for display. The state keeps the cancelled label for its refund."""
+        parcel = replace(self, left_at=event.at)
+        if event.tracking == self.tracking:
+            return parcel
+        return replace(parcel, tracking=event.tracking, carrier=event.carrier, is_numbered=True, tracking_url="")
+
     def under_way(self) -> bool:
         """Return whether the parcel is in transit."""
         return self.handed_over and not self.delivered and not self.undelivered

@@ -132,6 +132,8 @@ class Client:
         Returns:
             One `Accepted`, `AlreadyKnown` or `Refused` per order, in input order.
         """
+        if isinstance(orders, Mapping | str | bytes):
+            raise CommandRefused("must be a list of orders; call submit for a single order", field="orders")
         outcomes: list[Outcome] = []
         for batch in order_batches(orders):
             documents = [item for item in batch if not isinstance(item, Refused)]
@@ -308,11 +310,15 @@ class Client:
         Args:
             operation: The operation's name in the HTTP API reference.
             key: An idempotency key, for an operation that changes data.
-            arguments: The operation's path parameters, query parameters and body fields.
+            arguments: The operation's path parameters, query parameters and body fields. Only `cursor` may be None,
+                so that a missing value cannot refund a whole order or list the orders of all customers.
 
         Returns:
             The operation's result, such as a `Page` of `Parcel` objects.
         """
+        for name, value in arguments.items():
+            if value is None and name != "cursor":
+                raise CommandRefused("must not be None; omit it to use the default", field=name)
         return self._send(operation, arguments, key, self._timeout)
 
     def close(self) -> None:

@@ -49,7 +49,7 @@ def status(connection: object, order_id: str) -> OutboxStatus | None:
 
     The intake deletes a submission 30 days after forwarding it.
     """
-    return outbox_writer.latest_status(connection, normalize("NFC", order_id))
+    return outbox_writer.latest_status(connection, normalize("NFC", str(order_id)))
 
 
 def create_table(connection: object) -> None:

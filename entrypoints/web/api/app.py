@@ -19,6 +19,7 @@ from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.api.operations import OPERATIONS
 from orderwright.application.api.submission import SubmitResult
+from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.api import api_backend, api_tokens
@@ -70,8 +71,8 @@ class ApiApplication:
         if name == "openapi":
             return Response(self._openapi, content_type=JSON)
         operation, context = OPERATIONS[name], self._authenticate(request)
-        if operation.method == "POST" and request.mimetype != JSON:
-            raise exceptions.UnsupportedMediaType(f"send a JSON body with the header Content-Type: {JSON}")
+        if operation.method == "POST":
+            _check_post(request)
         result = dispatch(operation, context, Request(_parameters(operation, request, segments), request.get_data()))
         if isinstance(result, Document):
             return Response(
@@ -97,6 +98,15 @@ class ApiApplication:
             raise exceptions.TooManyRequests(f"this token has exceeded {limit}; try again later", retry_after=1)
         key = request.headers.get("Idempotency-Key", "") if request.method == "POST" else ""
         return Context(backend=self._backend, actor=f"api:{token.name}", scopes=frozenset(token.scopes), key=key)
+
+
+def _check_post(request: HttpRequest) -> None:
+    if request.mimetype != JSON:
+        raise exceptions.UnsupportedMediaType(f"send a JSON body with the header Content-Type: {JSON}")
+    if request.args:
+        raise Refusal([FieldError(field="request", reason="a POST takes no query parameters; send them in the body")])
+    if request.headers.get("Idempotency-Key") == "":
+        raise Refusal([FieldError(field="key", reason="the Idempotency-Key header is empty; send a unique value")])
 
 
 def _parameters(operation: Operation, request: HttpRequest, segments: Mapping[str, str]) -> dict[str, Any]:

@@ -35,7 +35,7 @@ _IDEMPOTENCY_KEY = {
     "name": "Idempotency-Key",
     "in": "header",
     "description": "Makes the request safe to repeat. The same key with another body is refused.",
-    "schema": {"type": "string", "maxLength": MAX_ID_LENGTH, "pattern": "^[ -~]*$"},
+    "schema": {"type": "string", "minLength": 1, "maxLength": MAX_ID_LENGTH, "pattern": "^[ -~]*$"},
 }
 
 

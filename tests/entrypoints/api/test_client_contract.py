@@ -75,6 +75,8 @@ def test_each_order_of_a_batch_has_its_own_outcome(client):
     outcomes = client.submit_many([order, b"{},{}", largest, order, changed, largest + " ", document(total=1)])
     assert list(map(type, outcomes)) == [Accepted, Refused, Accepted, AlreadyKnown, Refused, Refused, Refused]
     assert outcomes[4].is_known
+    with pytest.raises(CommandRefused, match="call submit for a single order"):
+        client.submit_many(order)
     with pytest.raises(Refusal) as refusal:
         client.submit(document(order_id="2", total=1))
     assert (refusal.value.order_id, refusal.value.errors[0].field) == ("2", "total")
@@ -114,7 +116,7 @@ def test_stock_commands_change_the_stock_levels(client, database):
     assert result.effect.stock == (commands.StockChange("MAIN", "Ö/1", -1),)
     catch_up(database)
     assert (client.get_stock("Ö/1").available, client.get_stock("other").available) == (6, 0)
-    first = client.call("list_stock", limit=1)
+    first = client.call("list_stock", limit=1, cursor=None)
     assert first.items + client.call("list_stock", cursor=first.next_cursor).items == client.get_stock("Ö/1").warehouses
 
 
@@ -134,6 +136,18 @@ def test_a_parcel_from_the_pick_list_ships_with_a_tracking_link(client, shop, da
     assert client.execute(commands.CancelOrder("1", lines={1: 1})).status is Status.TOO_LATE
 
 
+def test_a_parcel_that_ships_after_its_cancellation_has_the_reported_tracking_number(client, shop):
+    shop.policy = Policy(sender="person")
+    start(shop, "1")
+    drive(shop, lambda: "PickAccepted" in shop.event_types("1"), woken=True)
+    client.execute(commands.CancelOrder("1"))
+    drive(shop, lambda: shop.closed("1"), woken=True)
+    assert client.execute(commands.ShipParcel("1", parcel=1, carrier="UPS", tracking="1Z9")).effect.unbilled
+    [parcel] = client.get_order("1").parcels
+    assert (parcel.status, parcel.carrier, parcel.tracking) == ("shipped", "UPS", "1Z9")
+    assert parcel.shipped_at
+
+
 def test_an_idempotency_key_refunds_once(client, shop):
     start(shop, "1")
     refund = commands.RefundOrder("1", amount=100)
@@ -142,6 +156,9 @@ def test_an_idempotency_key_refunds_once(client, shop):
     drive(shop, lambda: shop.closed("1"), woken=True)
     order = client.get_order("1")
     assert order.captured == order.total
+    assert client.execute(commands.RefundOrder("1"), dry_run=True).effect.refunded.amount == order.total
+    with pytest.raises(CommandRefused, match="amount: must not be None"):
+        client.call("refund_order", order_id="1", amount=None)
     preview = client.execute(refund, key="k", dry_run=True)
     assert preview.effect.refunded == Money(amount=100, currency=order.currency)
     with ThreadPoolExecutor(4) as threads:

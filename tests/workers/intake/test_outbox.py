@@ -72,6 +72,12 @@ def test_only_committed_orders_are_forwarded_once_and_their_documents_are_cleare
     assert outbox.status(connection, "A-1") is None
 
 
+def test_the_status_accepts_the_uuid_that_was_submitted(connection):
+    order_id = uuid4()
+    outbox.submit(connection, json.loads(order_line(1)) | {"order_id": order_id})
+    assert outbox.status(connection, order_id).state == "pending"
+
+
 def test_the_order_continues_the_checkouts_trace(connection, forwarder, runtime):
     with use_traceparent(traceparent := f"00-{'a' * 32}-{'b' * 16}-01"):
         outbox.submit(connection, order_line(1))
