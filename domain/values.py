@@ -69,10 +69,6 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     digital: bool = False
     line_id: str = ""
 
-    def customs_value(self) -> int:
-        """Return the value of all units before tax. A free line, such as a replacement, is worth its discount."""
-        return max(self.amount - self.tax - max(self.share, 0), 0) or self.discount  # a positive share is tax
-
 
 class Units(Struct, frozen=True, kw_only=True, gc=False):
     """A quantity of one order line."""

@@ -64,6 +64,12 @@ class ResolveParcel(SettlingCommand):
         number, problem = self._parcel(view), self._problem(view)
         if not (available := eligibility.claimable_units(view, number)):
             raise CommandRefused(f"all units of parcel {number} are already resolved or part of a return")
+        if self.restock and problem is ParcelProblem.LOST:
+            raise CommandRefused(
+                "lost goods cannot be restocked; resolve the parcel without restocking, and receive its return if the "
+                "goods are found",
+                field="restock",
+            )
         claim = returns.ClaimOpened(
             number=self._number(view),
             units=eligibility.units_of(view, self._quantities(view)),

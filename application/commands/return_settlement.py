@@ -20,7 +20,7 @@ from orderwright.domain.process.returns.replacement import Replacement
 from orderwright.domain.process.returns.settlement import Terms, settle
 from orderwright.domain.process.steps.context import Changes, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
-from orderwright.domain.values import Address, by_line
+from orderwright.domain.values import NO_ADDRESS, Address, by_line
 
 _OPTIONS = {Resolution.REFUND: ("fee", "shipping"), Resolution.REPLACE: ("skus", "address", "replacement_id")}
 
@@ -147,7 +147,7 @@ class SettlingCommand(OrderCommand):
 
 def require_address(view: OrderView, context: CommandContext, *, for_label: bool = False) -> None:
     """Refuse to ship to or from a customer whose personal data was erased."""
-    if for_label and not require_placed(view).country:
+    if for_label and require_placed(view).country == NO_ADDRESS.country:
         raise CommandRefused("this pickup order has no address; the customer must bring the goods back", field="label")
     if context.key_store and context.key_store.decrypt_person(require_placed(view).person) is None:
         raise CommandRefused(

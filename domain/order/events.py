@@ -138,6 +138,20 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         """Round a running total down to an amount that the gateway accepts."""
         return amount - amount % self.amount_step
 
+    def customs_values(self) -> dict[int, int]:
+        """Return each line's price after discounts and before tax, by line number.
+
+        A free line, such as a replacement, is worth its discounts.
+        """
+        subtotal = sum([line.amount - line.share for line in self.lines]) if self.discount else 0
+        values = {}
+        for line in self.lines:
+            submitted = line.amount - line.share
+            order_discount = self.discount * submitted // subtotal if subtotal else 0
+            net = max(submitted - line.tax, 0)
+            values[line.number] = net - order_discount if net > order_discount else net + line.discount
+        return values
+
     def settled_elsewhere(self) -> int:
         """Return the amount, in minor units, that is paid outside the payment gateway."""
         return sum([part.amount for part in self.settled]) if self.settled else 0

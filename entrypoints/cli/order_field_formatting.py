@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from orderwright.domain.values import NO_ADDRESS
+
 _ADDRESS_FIELDS = ("company", "name", "street", "street2", "postal_code", "city", "region", "country")
 _PERSONAL_FIELDS = ("email", "phone", "ship_to", "bill_to", "note", "gift_message", "fields")
 _ORDER_FIELDS = ("service", "not_before", "ordered_at", "channel", "language", "tags", "fees", "settled")
@@ -20,6 +22,8 @@ def format_details(placed: Mapping[str, Any], format_amount: MoneyFormatter) -> 
 
 def _format_value(value: Any, format_amount: MoneyFormatter) -> Any:  # noqa: ANN401 - whatever JSON holds
     if isinstance(value, Mapping):
+        if value.get("country") == NO_ADDRESS.country:
+            return "no address"
         return ", ".join(str(value[name]) for name in _ADDRESS_FIELDS if value.get(name))
     return ", ".join(_format_items(value, format_amount)) if isinstance(value, list) else value
 

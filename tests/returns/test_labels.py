@@ -4,9 +4,11 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.commands.command import Transition
-from orderwright.domain.errors import OutcomeUnknown, Poison
+from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
+from orderwright.domain.order import Service
 from orderwright.domain.outside import BuyLabel, Refused
 from orderwright.domain.process import react, steps
+from orderwright.domain.values import NO_ADDRESS
 
 
 def return_labels(shop):
@@ -51,3 +53,10 @@ def test_an_operator_can_resolve_a_purchase_with_an_unknown_outcome(delivered, h
     result = steps.resolve_manually(view, dead.key, happened, "T1", steps.Context(now=delivered.store.now()))
     jobs = react(Transition.of(view, result.changes).after, delivered.policy)
     assert [job.key.ordinal for job in jobs] == next_ordinals
+
+
+def test_a_pickup_order_without_an_address_gets_no_return_label(stocked):
+    stocked.submit(service=Service.PICK_UP, country=NO_ADDRESS.country)
+    stocked.do(c.MarkCollected("o1"))
+    with pytest.raises(CommandRefused, match="has no address"):
+        stocked.do(c.CreateReturn("o1", label=True))

@@ -3,13 +3,14 @@
 from types import SimpleNamespace
 
 import pytest
+from msgspec import structs
 from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.privacy.erasure import _blockers
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import BuyLabel
-from tests.domain.examples import OSLO, eur
+from tests.domain.examples import OSLO, an_order, eur
 
 RESHIP = c.ResolveParcel("o1", resolution="replace")
 
@@ -102,3 +103,15 @@ def test_an_open_return_and_an_unresolved_replacement_block_the_erasure(delivere
     assert blockers("o1-R1")
     delivered.do(c.ResolveCancelledReplacement("o1-R1", resolution="none"))
     assert blockers("o1") == blockers("o1-R1") == []
+
+
+def test_a_lost_parcel_cannot_be_restocked(lost):
+    with pytest.raises(CommandRefused, match="lost goods cannot be restocked"):
+        lost.do(c.ResolveParcel("o1", resolution="replace", restock=True))
+
+
+def test_an_exchange_for_another_sku_does_not_inherit_the_weight(stocked):
+    stocked.submit(lines=tuple(structs.replace(line, weight_g=900) for line in an_order().lines))
+    stocked.ship()
+    stocked.take_back("o1", {1: 1, 2: 1}, "replace", skus={2: "kettle"})
+    assert [line.weight_g for line in stocked.view("o1-R1").order.placed.lines] == [300, 0]

@@ -36,13 +36,14 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
     if unknown := new.skus.keys() - quantities.keys():
         raise CommandRefused(f"the return has no unit of line {min(unknown)} to exchange", field="skus")
     free = Money(amount=0, currency=original.total.currency)
+    values = original.customs_values()
     placed = replace(
         original,
         order_id=order_id,
         person=new.person,
         country=new.country,
         lines=tuple(
-            _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku))
+            _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku), values[line.number])
             for line in original.lines
             if quantities[line.number]
         ),
@@ -66,7 +67,7 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
     return (*on_order(new.view, PlaceOrder(placed=placed)), (returns_stream(order_id), (link,)))
 
 
-def _free_line(line: OrderLine, quantity: int, sku: str) -> OrderLine:
+def _free_line(line: OrderLine, quantity: int, sku: str, value: int) -> OrderLine:
     """Discount the line in full, which preserves the value of the goods for customs declarations."""
     return replace(
         line,
@@ -77,6 +78,6 @@ def _free_line(line: OrderLine, quantity: int, sku: str) -> OrderLine:
         tax=0,
         share=0,
         line_id="",
-        discount=line.customs_value() * quantity // line.quantity,
-        weight_g=-(-line.weight_g * quantity // line.quantity),
+        discount=value * quantity // line.quantity,
+        weight_g=-(-line.weight_g * quantity // line.quantity) if sku == line.sku else 0,
     )

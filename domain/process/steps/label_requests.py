@@ -27,7 +27,7 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
     lines = {line.number: line for line in placed.lines}
     entered = [parcel.details for parcel in view.fulfillments.values()] if is_return else [details]
     customs = {entry.line: entry for source in entered if source for entry in source.customs}
-    currency = placed.total.currency
+    currency, values = placed.total.currency, placed.customs_values()
     return BuyLabel(
         key=key,
         fulfillment_id=parcel_id,
@@ -35,15 +35,19 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
         person=(*view.order.former_people, placed.person)[address],
         units=sum(item.quantity for item in units),
         service="standard" if is_return else str(placed.service),
-        items=tuple([_item(lines[item.line], item.quantity, currency, customs.get(item.line)) for item in units]),
+        items=tuple(
+            [
+                _item(lines[item.line], item.quantity, values[item.line], currency, customs.get(item.line))
+                for item in units
+            ]
+        ),
         weight_g=details.weight_g if details else 0,
         size_cm=details.size_cm if details else None,
         is_return=is_return,
     )
 
 
-def _item(line: OrderLine, quantity: int, currency: str, customs: CustomsEntry | None) -> ParcelItem:
-    net = line.customs_value()
+def _item(line: OrderLine, quantity: int, net: int, currency: str, customs: CustomsEntry | None) -> ParcelItem:
     value = customs.unit_value * quantity if customs and customs.unit_value else -(-net * quantity // line.quantity)
     sku = decode_id(line.sku)
     return ParcelItem(

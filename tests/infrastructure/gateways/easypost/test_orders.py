@@ -6,7 +6,7 @@ import pytest
 from werkzeug.test import Client
 
 from orderwright.application.settings.startup_settings import load
-from orderwright.commands import CancelOrder, CustomsEntry, ReleaseOrder, SetParcelDetails, ShipParcel
+from orderwright.commands import CancelOrder, CreateReturn, CustomsEntry, ReleaseOrder, SetParcelDetails, ShipParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
@@ -68,6 +68,15 @@ def test_a_hold_names_the_missing_data_until_an_operator_has_entered_it(shop, ac
     assert (problems(shop), account.bought()[0]["parcel"]) == ("", {"weight": 20.1})
     with pytest.raises(CommandRefused, match="already has a label"):
         execute(shop, SetParcelDetails("o1", weight_g=1))
+
+
+@pytest.mark.parametrize(("lines", "weights"), [(None, [20.1, 20.1]), ({1: 1}, [20.1])])
+def test_only_the_return_of_a_whole_parcel_reuses_its_entered_weight(shop, account, start, lines, weights):
+    start(products='{"*": {"hs_code": "691200", "origin_country": "PT"}}')
+    execute(shop, SetParcelDetails("o1", weight_g=567))
+    execute(shop, ShipParcel("o1"))
+    execute(shop, CreateReturn("o1", lines=lines, label=True))
+    assert [shipment["parcel"]["weight"] for shipment in account.bought()] == weights
 
 
 def test_a_rejection_is_shown_without_personal_data(shop, account, start):
