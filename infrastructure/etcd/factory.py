@@ -1,8 +1,7 @@
-"""Create an etcd client. Requires the `etcd` extra."""
+"""Create an etcd client from the connection settings."""
 
 from typing import TYPE_CHECKING
 
-from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
 from orderwright.infrastructure.tls_warning import warn_if_remote
 
@@ -11,14 +10,9 @@ if TYPE_CHECKING:
 
 
 def connect(access: EtcdConfig) -> "Etcd":
-    """Create a client without connecting, warning about remote endpoints that do not use TLS.
+    """Create a client without connecting, warning about remote endpoints that do not use TLS."""
+    from orderwright.infrastructure.etcd.client import Etcd  # imported on demand, because urllib3 is slow to load
 
-    Raises `Misconfigured` if urllib3 is not installed.
-    """
-    try:
-        from orderwright.infrastructure.etcd.client import Etcd
-    except ModuleNotFoundError as error:
-        raise Misconfigured(f"coordination_url needs {error.name}: pip install 'orderwright[etcd]'") from None
     if not access.tls:
         warn_if_remote("coordination_url", (endpoint.host for endpoint in access.endpoints), "use etcds:// and etcd_ca")
     return Etcd(access)

@@ -69,17 +69,6 @@ def test_unreadable_certificate_fails_at_construction(tmp_path: Path) -> None:
         Etcd(access("etcds://one", ca=tmp_path / "none.pem"))
 
 
-def test_missing_urllib3_error_names_the_extra() -> None:
-    code = (
-        "import sys; sys.modules['urllib3'] = None\n"
-        "from orderwright.infrastructure.etcd.factory import connect\n"
-        "from orderwright.infrastructure.etcd.connection_settings import access\n"
-        "connect(access('etcd://one'))"
-    )
-    result = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert "Misconfigured: coordination_url needs urllib3: pip install 'orderwright[etcd]'" in result.stderr
-
-
 def test_etcd_is_not_imported_unless_configured() -> None:
     code = (
         "import sys\nimport orderwright.entrypoints.bootstrap\n"
