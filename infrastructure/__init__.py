@@ -1,4 +1,4 @@
-"""Adapters: each implements an application port with one technology."""
+"""Adapters that connect the application to PostgreSQL, message brokers, etcd and external services."""
 
 # Import paths of earlier releases resolve to the aliases in `former_names`.
 if __name__ == "infrastructure":

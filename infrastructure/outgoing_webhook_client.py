@@ -158,7 +158,10 @@ def _parse(url: str) -> Url:
     if len(url.encode()) > MAX_URL_LENGTH:
         raise CommandRefused(f"must be at most {MAX_URL_LENGTH} bytes long", field="url")
     if parsed.auth:
-        raise CommandRefused("must not contain a user name or password; verify the signature instead", field="url")
+        raise CommandRefused(
+            "must not contain a user name or password; authenticate webhooks by verifying their signature instead",
+            field="url",
+        )
     return parsed
 
 

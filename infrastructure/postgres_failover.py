@@ -55,7 +55,7 @@ class ReadOnly(psycopg.OperationalError):
     """None of the servers accepts writes."""
 
 
-class _Memory:
+class _KnownServers:
     """Timelines and host groups observed by this process. They only grow, so races are harmless."""
 
     def __init__(self) -> None:
@@ -64,7 +64,7 @@ class _Memory:
         self.groups: dict[Host, frozenset[Host]] = {}
         self.last_connected: dict[tuple[Host, ...], Host] = {}
 
-    def unite(self, hosts: Collection[Host]) -> frozenset[Host]:
+    def merge_hosts(self, hosts: Collection[Host]) -> frozenset[Host]:
         """Record that these hosts serve the same database, and return all hosts known to serve it."""
         with self.lock:
             group = frozenset(hosts).union(*(self.groups.get(host, ()) for host in hosts))
@@ -82,7 +82,7 @@ class _Memory:
             return timeline == newest
 
 
-_memory = _Memory()
+_known_servers = _KnownServers()
 
 
 class Primary(psycopg.Connection[Any]):
@@ -117,7 +117,7 @@ class Primary(psycopg.Connection[Any]):
                 connection = super().connect(address, **options)
                 if connection._is_writable(query):  # noqa: SLF001 - of this class
                     return connection
-        raise ReadOnly("no server accepts writes")
+        raise ReadOnly("no PostgreSQL server in the database URL accepts writes")
 
     def _is_writable(self, query: str) -> bool:
         """Return whether the server accepts writes. Close the connection if it does not."""
@@ -141,17 +141,19 @@ def build_dsn(dsn: str, defaults: Mapping[str, str], *, writable: bool = True) -
 
 def register_connection(connection: Connection, dsn: str) -> None:
     """Record a new connection's host and, if readable, its timeline. Raises `StalePrimary` for an old timeline."""
-    history: tuple[int, int] | None = None
+    timeline: tuple[int, int] | None = None
     with suppress(*_TIMELINE_ERRORS):
-        history = connection.execute(_TIMELINE_QUERY).fetchone()
-    connection.__dict__["history"] = history
+        timeline = connection.execute(_TIMELINE_QUERY).fetchone()
+    connection.__dict__["timeline"] = timeline
     hosts = _hosts(_parse_dsn(dsn))
-    connection.__dict__["places"] = group = _memory.unite(_with_default_port(hosts))
-    if history is not None and not _memory.observe(*history, group):
+    connection.__dict__["hosts"] = group = _known_servers.merge_hosts(_with_default_port(hosts))
+    if timeline is not None and not _known_servers.observe(*timeline, group):
         connection.close()
-        raise StalePrimary(f"timeline {history[1]} is stale: another server was promoted")
+        raise StalePrimary(
+            f"this PostgreSQL server (timeline {timeline[1]}) is no longer the primary: another server was promoted"
+        )
     if len(hosts) > 1:
-        _memory.last_connected[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
+        _known_servers.last_connected[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
 
 
 def session_pid(connection: Connection) -> int:
@@ -169,26 +171,28 @@ def session_pid(connection: Connection) -> int:
 
 def is_stale_primary(connection: Connection) -> bool:
     """Return whether another server has been promoted since this connection was opened."""
-    history = connection.__dict__.get("history")
-    return history is not None and _memory.newest(history[0], connection.__dict__["places"]) > history[1]
+    timeline = connection.__dict__.get("timeline")
+    return timeline is not None and _known_servers.newest(timeline[0], connection.__dict__["hosts"]) > timeline[1]
 
 
 def link_dsns(first_dsn: str, second_dsn: str) -> None:
     """Record that two DSNs refer to the same database, for example with and without a connection pooler."""
-    _memory.unite([host for dsn in (first_dsn, second_dsn) for host in _with_default_port(_hosts(_parse_dsn(dsn)))])
+    _known_servers.merge_hosts(
+        [host for dsn in (first_dsn, second_dsn) for host in _with_default_port(_hosts(_parse_dsn(dsn)))]
+    )
 
 
 def reject_stale_primary(connection: Connection) -> None:
     """Close the connection and raise `StalePrimary` if its server is a former primary."""
     if is_stale_primary(connection):
         connection.close()
-        raise StalePrimary("another server was promoted")
+        raise StalePrimary("this PostgreSQL server is no longer the primary: another server was promoted")
 
 
 def timeline_of(connection: Connection) -> tuple[int, int] | None:
     """Return the server's system identifier and timeline, or None if they could not be read."""
-    history: tuple[int, int] | None = connection.__dict__.get("history")
-    return history
+    timeline: tuple[int, int] | None = connection.__dict__.get("timeline")
+    return timeline
 
 
 def _parse_dsn(dsn: str) -> dict[str, str]:
@@ -217,7 +221,7 @@ def _hosts(params: dict[str, str]) -> list[Host]:
 
 def _prefer_last_host(params: dict[str, str]) -> dict[str, str]:
     hosts = _hosts(params)
-    first = _memory.last_connected.get(tuple(sorted(hosts)))
+    first = _known_servers.last_connected.get(tuple(sorted(hosts)))
     if len(hosts) < 2 or first not in hosts or "hostaddr" in params:
         return params
     hosts.sort(key=lambda host: host != first)

@@ -1,4 +1,4 @@
-"""Warn once about remote connections without verified TLS.
+"""Log a warning, once per setting, if Orderwright connects to a remote server without verified TLS.
 
 Local connections (Unix sockets, 127.0.0.1, ::1, localhost) cannot be intercepted on the network and cause no warning.
 """

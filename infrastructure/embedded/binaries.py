@@ -48,7 +48,11 @@ class Binaries:
 
 
 def find_binaries(for_major: int | None = None) -> Binaries:
-    """Return binaries matching `for_major`, else conda-forge's, else any installed. Raises `Misconfigured` if none."""
+    """Find PostgreSQL binaries. Raises `Misconfigured` if there are none.
+
+    The first choice is an installed version that matches `for_major`, then the conda-forge download, then any other
+    installed version.
+    """
     installed = [binaries for directory in candidates() if (binaries := inspect(directory)) is not None]
     for binaries in installed:
         if binaries.major == for_major:

@@ -1,6 +1,7 @@
-"""Download PostgreSQL from conda-forge, once per installation. Requires the `embedded` extra.
+"""Download the binaries for the embedded PostgreSQL server from the conda-forge package repository.
 
-The files go into the Python environment's data directory, or the user's if the environment is not writable.
+The download happens once and requires `pip install 'orderwright[embedded]'`. The files go into the Python environment,
+or into the user's data directory if the environment is not writable.
 """
 
 import asyncio

@@ -1,7 +1,7 @@
-"""Watchdog process that stops the embedded server after the last process using it is killed.
+"""Watchdog process that stops the embedded PostgreSQL server if the last process that uses the server is killed.
 
-This standalone script blocks on a file lock while the data directory is in use, so it minimizes imports to save memory.
-On a clean exit, the last process stops the server itself and the watchdog has nothing to do.
+After a normal exit, that process stops the server itself. The watchdog runs for as long as the server is in use, so it
+imports few modules to save memory.
 """
 
 import fcntl

@@ -1,7 +1,7 @@
 """Run `initdb` and `postgres` for the embedded PostgreSQL server, and raise an exception if either fails.
 
 This module creates the data directory under a temporary name and then renames it, so a crash cannot leave it
-incomplete. It retries startup while child processes of a killed server still hold that server's shared memory.
+incomplete. If processes left over from a killed server prevent startup, it retries until they have exited.
 """
 
 import os

@@ -1,6 +1,6 @@
-"""File layout and permissions of the embedded server's directory.
+"""Define the files and permissions in the embedded PostgreSQL server's directory.
 
-    data/         the cluster, 0700           password      random superuser password, 0600
+    data/         the database files, 0700           password      random superuser password, 0600
     run/          the socket, 0700            owner.json    the process responsible for stopping the server
     postgres.log  the server log              lock          held while starting and stopping
 

@@ -1,10 +1,7 @@
-"""Choose the OS account for the embedded server. PostgreSQL cannot run as root, and no accounts are created.
+"""Choose the operating system user that runs the embedded PostgreSQL server.
 
-    ordinary user            -> that user
-    root, `unshare` works    -> root mapped to `nobody` in a user namespace; file ownership is unchanged
-    root, `unshare` fails    -> `nobody`, which owns only the data and socket directories and needs access to them
-
-The owner of an existing data directory takes precedence, because PostgreSQL rejects one owned by another user.
+The server normally runs as the current user. PostgreSQL refuses to run as root, so a root process runs it as the
+existing user `nobody`. This module never creates a user.
 """
 
 import os
@@ -50,6 +47,12 @@ class Account:
 
 
 def choose_account(data: Path) -> Account:
+    """Choose the account for the data directory `data`.
+
+    If `unshare` works, root is mapped to `nobody` in a user namespace, and file ownership is unchanged. Otherwise the
+    server runs as the real `nobody`, which owns only the data and socket directories and must be able to reach them.
+    The owner of an existing data directory takes precedence, because PostgreSQL rejects one owned by another user.
+    """
     if os.geteuid() != 0:
         return Account()
     owned_by_root = not data.exists() or data.stat().st_uid == 0

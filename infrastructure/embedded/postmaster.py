@@ -1,9 +1,7 @@
-"""Find the running PostgreSQL server by checking `postmaster.pid` against the process table.
+"""Find the running embedded PostgreSQL server from its `postmaster.pid` file.
 
-    line 1 PID   2 data directory   3 start time   4 port   5 socket directory   6 address   7 shared memory   8 status
-
-The file survives a crash, so this module trusts it only if the PID belongs to a `postgres` process for the same data
-directory. This module never deletes the file, because PostgreSQL needs it to detect processes left over from a crash.
+The file survives a crash, so this module checks that the PID still belongs to the server. It never deletes the file,
+because PostgreSQL needs it to detect processes left over from a crash.
 """
 
 import os
@@ -39,7 +37,11 @@ class Postmaster:
 
 
 def find_postmaster(layout: Layout) -> Postmaster | None:
-    """Return the running server for this directory, or None."""
+    """Return the running server for this directory, or None.
+
+    The lines of `postmaster.pid` are: PID, data directory, start time, port, socket directory, TCP address, shared
+    memory and status.
+    """
     lines = _lines(layout.pid_file)
     process = find_process(_number(lines, 0))
     if process is None or not _serves(process, layout.data):

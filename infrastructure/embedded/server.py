@@ -1,12 +1,7 @@
 """Start and stop the embedded PostgreSQL server, recovering from any state left by a crash.
 
-    no data                -> create the cluster, start the server, become its owner
-    stopped or killed      -> wait for orphaned backends, start the server, become its owner
-    running, owner alive   -> attach to the server and leave it running
-    running, owner dead    -> adopt the server as its new owner
-
-The owner is the process that stops the server. Its start time is recorded to guard against PID reuse. A file lock
-serializes concurrent starts, so the second process attaches.
+The process that starts the server is responsible for stopping it. Other processes connect to the running server. If the
+responsible process dies, the next process that asks for the server takes over that responsibility.
 """
 
 import os
@@ -123,7 +118,14 @@ class EmbeddedPostgres:
         return self._owns
 
     def start(self) -> ServerAddress:
-        """Start, attach to or adopt the server. Return once the database exists and accepts connections."""
+        """Start the server unless it is running. Return once the database exists and accepts connections.
+
+        The first start creates the data directory. After a crash, startup waits for leftover server processes to exit.
+        A file lock serializes concurrent starts.
+
+        This process becomes the server's owner if it started the server or if the previous owner is dead. The owner's
+        start time is recorded with its PID, because PIDs can be reused.
+        """
         self._layout.create()
         with self._layout.lock(timeout_s=START_TIMEOUT_S + STOP_TIMEOUT_S):
             try:

@@ -1,7 +1,7 @@
-"""Share one embedded server between all processes that use a data directory. The last one to exit stops it.
+"""Share one embedded PostgreSQL server between processes, and stop it when the last of them exits.
 
-Each process holds a shared lock on `users.lock`, which the kernel releases even after a crash. If the last process is
-killed, the watchdog in `guard.py` acquires the lock and stops the server.
+Each process holds a shared file lock, which the kernel releases even after a crash. If the last process is killed, a
+watchdog process acquires the lock and stops the server.
 """
 
 import fcntl

@@ -27,7 +27,8 @@ class EnvelopeKeyStore:
     """Store of per-customer keys. `placeholder` replaces text that cannot be decrypted. Thread-safe.
 
     The store finds a customer's key by a keyed hash of the customer ID, the order ID (for guests) or an email address.
-    The secret for these hashes is itself a row in the key table.
+    The secret for these hashes is itself a row in the key table. A key's `owner` is the customer's pseudonym: the
+    random ID that events contain in place of the customer ID.
     """
 
     def __init__(self, table: KeyTable, masters: MasterKeys, *, placeholder: str = ERASED) -> None:
@@ -97,7 +98,7 @@ class EnvelopeKeyStore:
         return ERASED if key is None else key.encrypt(text)
 
     def customer_ids(self, owners: Iterable[str]) -> dict[str, str]:
-        """Map key owners to customer IDs. Guests map to their pseudonym and erased customers to `erased`."""
+        """Map pseudonyms to customer IDs. A guest maps to the same pseudonym, and an erased customer to `erased`."""
         rows = self._table.read(sorted(set(owners)))
         return {owner: self._name(row) for owner, row in rows.items()}
 

@@ -50,7 +50,8 @@ class MasterKeys:
             return cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())
         except InvalidTag:
             raise Misconfigured(
-                f"the encryption key of {owner} is damaged, or belongs to another installation"
+                f"the encryption key with ID {owner} cannot be decrypted: it is damaged, or belongs to another "
+                "installation"
             ) from None
 
 

@@ -1,4 +1,4 @@
-"""An empty table of encryption keys, for database roles that may not read the real one."""
+"""An empty substitute for the table of encryption keys, for processes that lack permission to read that table."""
 
 from collections.abc import Mapping, Sequence
 

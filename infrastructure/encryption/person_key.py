@@ -37,7 +37,9 @@ class PersonKey:
         try:
             return self._cipher.decrypt(ciphertext[:_NONCE_BYTES], ciphertext[_NONCE_BYTES:], self.owner.encode())
         except (InvalidTag, ValueError):
-            raise Poison(f"the encrypted data of {self.owner} is damaged") from None
+            raise Poison(
+                f"the personal data encrypted with key {self.owner} is damaged and cannot be decrypted"
+            ) from None
 
     def encrypt(self, text: str | bytes) -> Sealed:
         """Encrypt a value and encode it as base64."""

@@ -21,10 +21,10 @@ DEADLINE_S = 5.0
 class Etcd:
     """A thread-safe etcd client. Every call has a deadline and may raise `StoreUnavailable` or `Misconfigured`."""
 
-    def __init__(self, access: EtcdConfig, *, deadline_s: float = DEADLINE_S) -> None:
-        self.prefix = access.prefix
+    def __init__(self, config: EtcdConfig, *, deadline_s: float = DEADLINE_S) -> None:
+        self.prefix = config.prefix
         self.deadline_s = deadline_s
-        self._transport = Transport(access)
+        self._transport = Transport(config)
 
     def key(self, *parts: str) -> str:
         """Build a key under the configured prefix."""

@@ -9,10 +9,10 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.etcd.client import Etcd
 
 
-def connect(access: EtcdConfig) -> "Etcd":
+def connect(config: EtcdConfig) -> "Etcd":
     """Create a client without connecting, warning about remote endpoints that do not use TLS."""
     from orderwright.infrastructure.etcd.client import Etcd  # imported on demand, because urllib3 is slow to load
 
-    if not access.tls:
-        warn_if_remote("coordination_url", (endpoint.host for endpoint in access.endpoints), "use etcds:// and etcd_ca")
-    return Etcd(access)
+    if not config.tls:
+        warn_if_remote("coordination_url", (endpoint.host for endpoint in config.endpoints), "use etcds:// and etcd_ca")
+    return Etcd(config)

@@ -1,7 +1,7 @@
-"""etcd health checks: member status, quorum, alarms and the next fencing token.
+"""Check the health of an etcd cluster and of each of its servers.
 
-A member reports its local view, which is stale if it was paused or partitioned. Each member is therefore queried
-separately, and cluster availability is tested with a read that requires a quorum.
+A server that was paused or disconnected may report outdated information. This module therefore queries every server
+separately. It tests the whole cluster with a read that succeeds only if a majority of the servers respond.
 """
 
 from collections.abc import Sequence
@@ -19,10 +19,10 @@ MEMBER_TIMEOUT_S = 2.0
 QUORUM_TIMEOUT_S = 5.0
 
 
-def check_cluster(access: EtcdConfig) -> ClusterStatus:
+def check_cluster(config: EtcdConfig) -> ClusterStatus:
     """Check each member, then the quorum. Raises `Misconfigured` if the connection settings work for no member."""
-    members = [_check_member(replace(access, endpoints=(endpoint,))) for endpoint in access.endpoints]
-    with closing(Etcd(access, deadline_s=QUORUM_TIMEOUT_S)) as client:
+    members = [_check_member(replace(config, endpoints=(endpoint,))) for endpoint in config.endpoints]
+    with closing(Etcd(config, deadline_s=QUORUM_TIMEOUT_S)) as client:
         try:
             client.get(client.key("base"))
         except StoreUnavailable as error:
@@ -31,14 +31,14 @@ def check_cluster(access: EtcdConfig) -> ClusterStatus:
 
 
 def min_next_epoch(client: Etcd) -> int | None:
-    """Return a lower bound for future fencing tokens, or None if the base has yet to be read from PostgreSQL."""
+    """Return a lower bound for future fencing tokens, or None if etcd has not stored the tokens' base value yet."""
     result = client.get(client.key("base"))
     return next((int(entry.value) + result.revision for entry in result.entries), None)
 
 
-def _check_member(access: EtcdConfig) -> MemberStatus:
-    address = str(access.endpoints[0])
-    with closing(Etcd(access, deadline_s=MEMBER_TIMEOUT_S)) as client:
+def _check_member(config: EtcdConfig) -> MemberStatus:
+    address = str(config.endpoints[0])
+    with closing(Etcd(config, deadline_s=MEMBER_TIMEOUT_S)) as client:
         try:
             return _parse_status(address, client.status())
         except PermissionDenied:  # The member is up; etcd 3.5.28-3.5.31 and 3.6.9-3.6.11 report status only to root.

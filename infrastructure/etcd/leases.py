@@ -46,7 +46,11 @@ def boot_clock() -> float:
 
 @dataclass(slots=True, kw_only=True)
 class _OwnedKey:
-    """A key owned by this process. `changed` is its last write revision; `until` its earliest expiry (local clock)."""
+    """An etcd key that this process owns.
+
+    `changed` is the revision of its last write. `until` is the earliest time at which it can expire, by the local
+    clock.
+    """
 
     key: str
     value: bytes
@@ -65,7 +69,7 @@ class _Owner:
 
 
 class EtcdLeases:
-    """etcd implementation of `LeaseTable`. Thread-safe.
+    """etcd implementation of `LeaseStore`. Thread-safe.
 
         <prefix>/holders/<id>     a lease owner; exists while the owner keeps renewing
         <prefix>/leases/<name>    a lease; its fencing token is `base` plus the key's creation revision
@@ -96,7 +100,7 @@ class EtcdLeases:
         result = self._client.transact([absent(key)], [put(key, value, lease=lease)], [read(key)])
         changed = _write_revision(result, key, value)
         if changed is None:
-            raise StoreUnavailable("could not register the lease owner in etcd")
+            raise StoreUnavailable("could not register this process in etcd, because its new key is already in use")
         owned = _OwnedKey(key=key, value=value, changed=changed, until=requested_at + time.total_seconds(), time=time)
         self._owners[lease] = _Owner(name=name, key=owned)
         return LeaseOwner(id=lease, epoch=changed)
@@ -105,7 +109,7 @@ class EtcdLeases:
         """Acquire a lease. Return None if it is not available."""
         owner = self._owners.get(holder.id)
         if owner is None:
-            raise StoreUnavailable("the lease owner is no longer registered")
+            raise StoreUnavailable("cannot acquire a lease, because this process is no longer registered in etcd")
         key, requested_at = self._key_of(name), self._clock()
         current = self._client.transact([], [read(key), read(self._base_key)])
         if any(entry.key == key for entry in current.entries):
@@ -118,7 +122,7 @@ class EtcdLeases:
             return None
         grant = Grant(name=name, holder=holder.id, epoch=base + changed)
         owned = _OwnedKey(key=key, value=value, changed=changed, until=requested_at + time.total_seconds(), time=time)
-        return grant if self._raise_fence(grant, owned) else None
+        return grant if self._record_fencing_token(grant, owned) else None
 
     def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         """Renew an owner's leases. Return their fencing tokens, or None if the owner's registration has expired.
@@ -194,7 +198,7 @@ class EtcdLeases:
         result = self._client.transact(conditions, [put(key, value, lease=lease)], [read(key)])
         return _write_revision(result, key, value)
 
-    def _raise_fence(self, grant: Grant, key: _OwnedKey) -> bool:
+    def _record_fencing_token(self, grant: Grant, key: _OwnedKey) -> bool:
         """Record the fencing token in PostgreSQL. If that fails, release the lease and return False.
 
         Recording waits for all transactions that use the old token, and PostgreSQL rejects that token afterwards.
@@ -208,7 +212,7 @@ class EtcdLeases:
             self.release(grant)
             raise
         if raised is not True and self.release(grant) and raised is False:
-            self._raise_base()
+            self._increase_base()
         return raised is True
 
     def _base(self, current: KvResult) -> int:
@@ -218,7 +222,7 @@ class EtcdLeases:
         result = self._client.transact([absent(self._base_key)], [put(self._base_key, value)], [read(self._base_key)])
         return int(next((entry.value for entry in result.entries), value))
 
-    def _raise_base(self) -> None:
+    def _increase_base(self) -> None:
         """Raise `base` to PostgreSQL's highest token after etcd has lost data and issued an old one."""
         greatest = self._fences.token_upper_bound()
         for entry in self._client.get(self._base_key).entries:
@@ -250,9 +254,8 @@ class EtcdLeases:
         """Delete an owned key. The timeout is short: the key expires anyway, and shutdown may release many."""
         conditions, then = [equals(key.key, key.value)], [delete(key.key)]
         result = self._client.transact(conditions, then, deadline_s=RELEASE_TIMEOUT_S)
-        return result.succeeded or (
-            result.retried and self._clock() < key.until
-        )  # an earlier attempt must have done it
+        # If a retry does not find the unexpired key, an earlier attempt must have deleted it.
+        return result.succeeded or (result.retried and self._clock() < key.until)
 
     def _key_of(self, name: str) -> str:
         return self._client.key("leases", name)

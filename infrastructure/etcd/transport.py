@@ -73,12 +73,12 @@ class Transport:
     unused lease expires), and conditional transactions whose failure branch reads the current state.
     """
 
-    def __init__(self, access: EtcdConfig) -> None:
-        self._access = access
+    def __init__(self, config: EtcdConfig) -> None:
+        self._config = config
         self._pools: dict[Endpoint, urllib3.HTTPConnectionPool] = {}
-        self._preferred = default_rng.randrange(len(access.endpoints))
+        self._preferred = default_rng.randrange(len(config.endpoints))
         self._token = ""
-        if access.tls:
+        if config.tls:
             self._ssl_context()  # fail early on unreadable certificate files
 
     def call(self, path: str, body: Json, *, deadline_s: float) -> Reply:
@@ -90,7 +90,7 @@ class Transport:
             if not remaining_s:
                 break
             index = self._preferred
-            endpoint = self._access.endpoints[index]
+            endpoint = self._config.endpoints[index]
             try:
                 reply = self._call_authenticated(endpoint, path, body, min(remaining_s, ATTEMPT_TIMEOUT_S))
                 return replace(reply, retried=attempt > 1)
@@ -99,7 +99,7 @@ class Transport:
                 if not isinstance(error, _MemberTimeout) or endpoint not in problems:
                     problems[endpoint] = error
                 self._fail_over(index)
-            if attempt % len(self._access.endpoints) == 0:
+            if attempt % len(self._config.endpoints) == 0:
                 time.sleep(backoff.next_delay())
         raise self._cluster_error(problems, deadline_s)
 
@@ -108,7 +108,7 @@ class Transport:
         index = self._preferred
         try:
             self._authenticate()
-            response = self._send(self._access.endpoints[index], path, body, read_s=silence_s)
+            response = self._send(self._config.endpoints[index], path, body, read_s=silence_s)
         except (_MemberUnavailable, _StaleToken):
             self._fail_over(index)
             return
@@ -137,11 +137,11 @@ class Transport:
         raise _MemberUnavailable("rejected a new authentication token")
 
     def _authenticate(self) -> None:
-        user, password = self._access.user, self._access.password
+        user, password = self._config.user, self._config.password
         if user is None or self._token:
             return
         body = {"name": user, "password": password}
-        endpoint = self._access.endpoints[self._preferred]
+        endpoint = self._config.endpoints[self._preferred]
         reply = self._receive(
             self._send(endpoint, "/v3/auth/authenticate", body, read_s=ATTEMPT_TIMEOUT_S), ATTEMPT_TIMEOUT_S
         )
@@ -200,7 +200,7 @@ class Transport:
         pool = self._pools.get(endpoint)
         if pool is None:
             host, port = endpoint.host, endpoint.port
-            if self._access.tls:
+            if self._config.tls:
                 pool = urllib3.HTTPSConnectionPool(host, port, maxsize=8, ssl_context=self._ssl_context())
             else:
                 pool = urllib3.HTTPConnectionPool(host, port, maxsize=8)
@@ -209,20 +209,20 @@ class Transport:
 
     def _ssl_context(self) -> ssl.SSLContext:
         try:
-            context = ssl.create_default_context(cafile=self._access.ca)
-            if self._access.cert is not None:
-                context.load_cert_chain(self._access.cert, self._access.key)
+            context = ssl.create_default_context(cafile=self._config.ca)
+            if self._config.cert is not None:
+                context.load_cert_chain(self._config.cert, self._config.key)
         except (OSError, ssl.SSLError) as error:
             raise Misconfigured(f"etcd_ca, etcd_cert or etcd_key cannot be used: {_reason(error)}") from None
         return context
 
     def _fail_over(self, index: int) -> None:
         if self._preferred == index:
-            self._preferred = (index + 1) % len(self._access.endpoints)
+            self._preferred = (index + 1) % len(self._config.endpoints)
 
     def _cluster_error(self, problems: dict[Endpoint, Exception], deadline_s: float) -> Exception:
         details = "; ".join(f"{endpoint}: {problem}" for endpoint, problem in problems.items()) or "no attempt made"
-        if len(problems) == len(self._access.endpoints) and all(
+        if len(problems) == len(self._config.endpoints) and all(
             "CERTIFICATE_VERIFY" in str(p) for p in problems.values()
         ):
             return Misconfigured(f"cannot verify etcd's certificates against etcd_ca: {details}")
@@ -246,9 +246,9 @@ def _response_error(document: Json, status: int) -> Exception:
     if code == UNAUTHENTICATED or any(fragment in reason for fragment in STALE_TOKEN):
         return _StaleToken()
     if code == DENIED:
-        return PermissionDenied(f"etcd rejected etcd_user: {reason}")
+        return PermissionDenied(f"etcd rejected etcd_user: {reason}; check that user's password and permissions")
     if any(fragment in reason for fragment in AUTH_ERRORS):
-        return Misconfigured(f"etcd rejected etcd_user: {reason}")
+        return Misconfigured(f"etcd rejected etcd_user: {reason}; check that user's password and permissions")
     if code in RETRYABLE_CODES or code == 0:
         return _MemberUnavailable(reason)
     return Refused(code, reason)

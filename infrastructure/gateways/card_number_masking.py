@@ -1,8 +1,6 @@
 """Mask payment card numbers in responses from external services, to keep them out of events and error messages.
 
-Responses also contain long IDs that resemble card numbers. Detection therefore ignores digits inside an alphanumeric
-word, and digits that are split into long groups, as in a UUID. Masking may also hide a number next to the card number,
-which is harmless in an error message.
+Responses also contain IDs, such as UUIDs, whose digits can resemble a card number. This module leaves those IDs intact.
 """
 
 import re
@@ -20,12 +18,15 @@ _STANDALONE_NUMBER = re.compile(
 
 
 def contains_card_number(text: str) -> bool:
-    """Return whether the text contains a number with the length, issuer prefix and check digit of a card."""
+    """Return whether the text contains a number with the length, issuer prefix and check digit of a card.
+
+    Digits inside an alphanumeric word do not count. Neither do digits that are split into long groups, as in a UUID.
+    """
     return any(holds_card_number(match.group()) for match in _STANDALONE_NUMBER.finditer(text))
 
 
 def mask_card_numbers(text: str) -> str:
-    """Replace the digits of card numbers with asterisks."""
+    """Replace the digits of card numbers with asterisks. An adjacent number may be masked too, which is harmless."""
     return _STANDALONE_NUMBER.sub(_mask, text)
 
 

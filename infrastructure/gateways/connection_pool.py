@@ -166,7 +166,10 @@ def _endpoint(base_url: str, tls: ssl.SSLContext | None) -> tuple[Endpoint, str]
         proxy = None if is_loopback(parts.hostname) else proxy_for(parts.hostname, port)
         return Endpoint(host=parts.hostname, port=port, tls=context, proxy=proxy), parts.path.rstrip("/")
     if parts.scheme != INSECURE and not is_loopback(parts.hostname):
-        raise Misconfigured(f"{parts.hostname} is a remote host: use https://, or {INSECURE}:// for a simulator")
+        raise Misconfigured(
+            f"{parts.hostname} is a remote host: use https:// in the service URL, or {INSECURE}:// to allow "
+            "unencrypted HTTP to a simulator"
+        )
     return Endpoint(host=parts.hostname, port=parts.port or 80), parts.path.rstrip("/")
 
 

@@ -1,4 +1,4 @@
-"""Complete a label request with the configured sender, weights, size and customs data."""
+"""Add the configured default sender, weights, parcel size and customs data to a request for a shipping label."""
 
 from msgspec.structs import replace
 

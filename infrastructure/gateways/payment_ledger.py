@@ -1,12 +1,6 @@
-"""Read the payment gateway's ledger for reconciliation, over HTTP or from a downloaded file.
+"""Read the payment gateway's list of transactions, so that Orderwright can compare it with its own records.
 
-`GET /payments/movements/{cursor}` returns `{"movements": [...], "next": cursor or null}`; the first cursor is `start`.
-A file contains such pages or individual entries, as JSON Lines, an array or concatenated JSON. An example entry:
-
-    {"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1",
-     "amount": 1999, "currency": "EUR", "at": "2026-11-23T10:00:00Z"}
-
-`operation` is `authorize`, `capture`, `void` or `refund`, and `amount` is in minor units.
+The list comes from the gateway's HTTP API or from a downloaded JSON file.
 """
 
 import re
@@ -32,7 +26,11 @@ _PAGE_START = re.compile(rb'\s*\{\s*"(?:movements|next)"')
 def fetch_ledger_pages(
     base_url: str, *, deadline_s: float, headers: Mapping[str, str] | None = None
 ) -> Iterator[Sequence[LedgerEntry]]:
-    """Yield every page of the ledger from the gateway. Gateway errors propagate."""
+    """Yield every page of the ledger from the gateway. Gateway errors propagate.
+
+    `GET /payments/movements/{cursor}` returns `{"movements": [...], "next": cursor or null}`. The first cursor is
+    `start`.
+    """
     with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as pool:
         cursor: str | None = "start"
         while cursor is not None:
@@ -42,7 +40,15 @@ def fetch_ledger_pages(
 
 
 def read_ledger_pages(path: Path) -> Iterator[Sequence[LedgerEntry]]:
-    """Yield the file's entries in pages. Raise `CommandRefused` with the line and field of an invalid value."""
+    """Yield the file's entries in pages. Raise `CommandRefused` with the line and field of an invalid value.
+
+    The file contains API pages or individual entries, as JSON Lines, an array or concatenated JSON. An example entry:
+
+        {"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1", "amount": 1999, "currency": "EUR",
+         "at": "2026-11-23T10:00:00Z"}
+
+    `operation` is `authorize`, `capture`, `void` or `refund`, and `amount` is in minor units.
+    """
     with path.open("rb", buffering=0) as file:
         chunks = as_utf8(iter(lambda: file.read(CHUNK), b""))
         try:
@@ -62,7 +68,7 @@ def _parse_movements(path: Path, document: NumberedLine) -> Sequence[LedgerEntry
     """Parse a JSON document that contains one entry or a page of entries."""
     location = f"{path} line {document.number}"
     if document.raw is None:
-        raise CommandRefused(f"longer than {MAX_DOCUMENT_BYTES} bytes", field=location)
+        raise CommandRefused(f"the JSON document is longer than {MAX_DOCUMENT_BYTES} bytes", field=location)
     try:
         if _PAGE_START.match(document.raw):
             return [entry.to_domain() for entry in responses.MOVEMENTS.validate_json(document.raw).movements]

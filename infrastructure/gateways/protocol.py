@@ -53,7 +53,7 @@ class Mutation(Generic[B, M]):
     response_type: TypeAdapter[M]
 
     def call(self, pool: Transport, key: str, body: B) -> M:
-        """Send the request and return the parsed response. See `classify` for the errors raised."""
+        """Send the request and return the parsed response. See `parse` for the errors raised."""
         return parse(self.send(pool, key, body), self.response_type)
 
     def send(self, pool: Transport, key: str, body: B) -> HttpResponse:
@@ -75,7 +75,7 @@ class Query(Generic[M]):
         return pool.get(self.path[: self.path.index("{")] + quote(name, safe=""))
 
     def call(self, pool: Transport, name: str) -> M:
-        """Send the request and return the parsed response. See `classify` for the errors raised."""
+        """Send the request and return the parsed response. See `parse` for the errors raised."""
         return parse(self.get(pool, name), self.response_type)
 
 

@@ -36,7 +36,8 @@ def parse(response: HttpResponse, expected: TypeAdapter[M]) -> M:
         _raise_for_status(response)
     if not is_json(response):
         raise OutcomeUnknown(
-            f"status {response.status} with {_describe_content_type(response.headers.get('content-type'))}"
+            f"expected uncompressed UTF-8 JSON, but the service returned status {response.status} with "
+            f"{_describe_content_type(response.headers.get('content-type'))}"
         )
     try:
         return expected.validate_json(response.body)
@@ -53,7 +54,10 @@ def parse_status_lookup(response: HttpResponse, expected: TypeAdapter[M]) -> M |
         return parse(response, expected)
     problem = _parse_problem(response)
     if problem is None or problem.error != "unknown_key":
-        raise OutcomeUnknown("status lookup returned 404 without the error code unknown_key")
+        raise OutcomeUnknown(
+            "cannot tell whether the service executed the request: its status lookup returned 404 without the error "
+            "code unknown_key"
+        )
     return None
 
 
@@ -84,8 +88,12 @@ def _invalid_body_error(status: int, error: ValidationError) -> OutcomeUnknown |
     """
     problems = [detail["type"] for detail in error.errors(include_url=False, include_input=False)]
     if CARD_NUMBER in problems:
-        return Incident(f"status {status} with a card number in the body; the response was discarded")
-    return OutcomeUnknown(f"status {status} with an invalid response body: {', '.join(problems[:3])}")
+        return Incident(
+            f"the service returned status {status} with a card number in the body; the response was discarded"
+        )
+    return OutcomeUnknown(
+        f"the service returned status {status} with an invalid response body: {', '.join(problems[:3])}"
+    )
 
 
 def is_json(response: HttpResponse) -> bool:

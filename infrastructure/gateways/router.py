@@ -73,7 +73,8 @@ class GatewayRouter:
 
     `close` runs `close_callbacks` and may be called more than once. `cooperative_services` lists the services (by their
     names in the settings) that do all I/O through a `ConnectionPool`, so one thread can run their calls concurrently.
-    `max_concurrency` holds the ceiling per worker of each service whose concurrency limit may adapt.
+    `max_concurrency` lists the services whose concurrency limit adapts automatically, with the highest limit that one
+    worker may use.
     """
 
     risk: RiskAssessor
@@ -162,9 +163,8 @@ class GatewayRouter:
             case VoidPayment():
                 return self.payments.void(request)
             case RefundPayment():
-                refund = getattr(
-                    self.payments, "refund", None
-                )  # adapters written for the first release lack this method
+                # Adapters written for the first release lack this method.
+                refund = getattr(self.payments, "refund", None)
                 return refund(request) if refund else Refused(code=NOT_OFFERED)
             case _:
                 assert_never(request)
@@ -212,5 +212,6 @@ def _check_response_type(request: PaymentRequest | ParcelRequest | PickRequest, 
     if result is None or isinstance(result, _RESPONSE_TYPES[type(request)]):
         return result
     raise Incident(
-        f"status lookup for {type(request).__name__} with key {request.key} returned {type(result).__name__}"
+        f"status lookup for {type(request).__name__} with key {request.key} returned {type(result).__name__}, which "
+        "is the result of a different operation"
     )

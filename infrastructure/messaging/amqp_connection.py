@@ -1,8 +1,7 @@
-"""RabbitMQ connection with quorum queues, mandatory publishing and batched publisher confirms.
+"""A connection to RabbitMQ that declares queues, publishes messages in batches and receives messages.
 
-This module sends a whole batch and then waits until RabbitMQ has confirmed every message. It avoids py-amqp's
-`confirm_publish` option, which costs one round trip per message and does not check which message was confirmed. After a
-timeout, the caller must discard the connection, because confirmations for the failed batch may still arrive.
+After sending a batch, the connection waits until RabbitMQ has confirmed every message. After a timeout, the caller must
+discard the connection, because confirmations for the failed batch may still arrive.
 """
 
 import select
@@ -26,7 +25,10 @@ from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 
 class Channel(pyamqp.Channel):
-    """A channel that never decodes bodies: the sender picks the codec, and 32 MB of punycode takes hours."""
+    """A channel that never decodes message bodies.
+
+    The sender chooses the text encoding and could choose a slow one: decoding 32 MB of punycode takes hours.
+    """
 
     def __init__(self, *args: Untyped, **kwargs: Untyped) -> None:
         super().__init__(*args, **kwargs, auto_decode=False)
@@ -47,7 +49,11 @@ class Transport(pyamqp.Transport):
 
 
 class Confirms:
-    """Track the unconfirmed, rejected and unroutable messages of a channel."""
+    """Track the unconfirmed, rejected and unroutable messages of a channel.
+
+    This class replaces py-amqp's `confirm_publish` option, which costs one round trip per message and does not check
+    which message was confirmed.
+    """
 
     def __init__(self, channel: Untyped) -> None:
         self._last_tag = 0
@@ -141,7 +147,10 @@ class AmqpConnection(BrokerConnection):
     # Queues
 
     def declare_one(self, queue: str) -> None:
-        """Declare a queue only if it is missing: most users lack permission, and an operator's arguments must stay."""
+        """Declare a queue only if it is missing.
+
+        Most RabbitMQ users may not declare queues, and an existing queue must keep the arguments that an operator set.
+        """
         if self.depth(queue) is None:
             channel = self.new_channel()  # an error closes the channel
             try:
@@ -259,7 +268,10 @@ class AmqpConnection(BrokerConnection):
         return bool(poll.poll(0))
 
     def raise_prefetch(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
-        """Raise the prefetch by adding a consumer. An existing one's is fixed, and cancelling it requeues messages."""
+        """Raise the prefetch count by adding a second consumer.
+
+        The count of an existing consumer cannot change, and cancelling that consumer would requeue its messages.
+        """
         if prefetch > 1:
             self._consumers[queue].append(self.consumer(queue, prefetch - 1, on_message))
 

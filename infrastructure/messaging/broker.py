@@ -1,4 +1,4 @@
-"""Create publishers and consumers from a broker URL."""
+"""Create publishers and consumers for the message broker that the configured URL selects."""
 
 import logging
 from collections.abc import Callable, Sequence

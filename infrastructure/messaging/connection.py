@@ -1,6 +1,6 @@
-"""Base class for broker connections: one kombu connection and channel, used by one thread at a time.
+"""Base class for connections to a message broker through the kombu library.
 
-Subclasses choose the transport and its options, confirm batches, and detect incoming messages.
+Only one thread at a time may use a connection. Each type of broker has a subclass that sends and receives messages.
 """
 
 from abc import ABC, abstractmethod

@@ -45,10 +45,10 @@ def json_only(limit: int, deliveries: int = 20) -> Check:
         if inbound.deliveries > deliveries:
             return f"delivered {inbound.deliveries} times without acknowledgement: it may be crashing its consumer"
         if inbound.content_type == MALFORMED:
-            return "the transport's envelope cannot be read"
+            return "the queue entry is not a valid kombu message envelope, or is too large"
         size = max(len(inbound.body), inbound.size)
         if not 0 < size <= limit:
-            return f"the body has {size} bytes, more than {limit}" if size else "an empty body"
+            return f"the body has {size} bytes, more than {limit}" if size else "the message has an empty body"
         compressed = "compression" in inbound.headers or (inbound.content_encoding or "").lower() in COMPRESSED
         return "a compressed body is not supported: send uncompressed JSON" if compressed else None
 

@@ -1,4 +1,4 @@
-"""PGMQ broker connection (`pgmq://`). Queues are PostgreSQL tables, so no separate broker is needed."""
+"""Connect to PGMQ, a message queue that is stored in PostgreSQL tables and needs no separate broker."""
 
 import re
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
-"""A hardened version of kombu's PGMQ transport for long-running consumers and untrusted producers.
+"""Send and receive messages through PGMQ, a message queue stored in PostgreSQL.
 
-It uses one connection instead of a pool, tolerates malformed rows, batches sends and acknowledgements, runs DDL only
-for missing queues, and uses notifications to read only the queues that have new messages.
+This module adapts the kombu library's PGMQ transport so that a malformed message cannot crash a consumer. It also
+reduces database load: it uses one connection, batches its writes, and reads only the queues that have new messages.
 """
 
 from base64 import b64decode
@@ -211,7 +211,10 @@ class Channel(kombu_pgmq.Channel):
         self._set_visibility(list(self.qos._delivered.values()), 0)  # noqa: SLF001
 
     def extend_visibility(self) -> None:
-        """Extend the visibility timeout of unacknowledged messages. Redelivery would make them poison suspects."""
+        """Extend the visibility timeout of unacknowledged messages.
+
+        Otherwise PGMQ would redeliver them, and their delivery count would suggest that they crash their consumers.
+        """
         self.qos._flush()  # noqa: SLF001
         self._set_visibility(list(self.qos._delivered.values()), self.visibility_timeout)  # noqa: SLF001
 

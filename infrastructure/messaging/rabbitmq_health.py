@@ -68,7 +68,7 @@ def _check_nodes(settings: BrokerSettings) -> Iterator[CheckResult]:
             connection.open()
             yield CheckResult(what=f"node {host_and_port(node)}", state="ok", why=_product(connection))
         except (OSError, amqp.exceptions.AMQPError) as error:
-            why, fix = f"{type(error).__name__}: {error}", "rabbitmq-diagnostics check_running on that host"
+            why, fix = f"{type(error).__name__}: {error}", "run `rabbitmq-diagnostics check_running` on that host"
             yield CheckResult(what=f"node {host_and_port(node)}", state="fail", why=why, fix=fix)
         finally:
             connection.close()
@@ -84,7 +84,7 @@ def _check_queue(connection: AmqpConnection, queue: str) -> CheckResult:
         depth = connection.passive_declare(queue)
     except amqp.exceptions.AccessRefused:
         fix = "grant the user a permission on the ow_ queues, as `orderwright broker definitions` does"
-        return CheckResult(what=queue, state="warn", why="this user may not inspect the queue", fix=fix)
+        return CheckResult(what=queue, state="warn", why="the RabbitMQ user may not inspect the queue", fix=fix)
     if depth is None:
         return CheckResult(what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
     errors: list[str] = []
@@ -95,7 +95,7 @@ def _check_queue(connection: AmqpConnection, queue: str) -> CheckResult:
             errors.append(str(error))
         except amqp.exceptions.AccessRefused:
             return CheckResult(
-                what=queue, state="ok", why=f"{depth} messages; this user may not check the queue arguments"
+                what=queue, state="ok", why=f"{depth} messages; the RabbitMQ user may not check the queue arguments"
             )
         else:
             note = "" if "x-overflow" in arguments else "; limits are left to policies"
@@ -108,7 +108,7 @@ def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> Check
     match = ARGUMENT_MISMATCH.search(minimal_error if "current is none" in full_error else full_error)
     name, received, current = match.groups() if match else ("kind", "", full_error)
     state: Literal["warn", "fail"] = "warn" if name in NONCRITICAL_ARGUMENTS else "fail"
-    fix = f"when it is empty: rabbitmqctl delete_queue {queue}, then orderwright broker setup"
+    fix = f"when the queue is empty, run rabbitmqctl delete_queue {queue}, then orderwright broker setup"
     why = f"declared with a different {name}: {current.strip()}, expected {received.strip()}"
     return CheckResult(what=queue, state=state, why=why, fix=fix)
 
@@ -140,18 +140,26 @@ def _check_dead_lettering(connection: AmqpConnection) -> CheckResult:
             _declare(connection, queue, queue_arguments(settings, queue) | {"x-expires": PROBE_EXPIRES_MS})
         arrived_s = _time_dead_lettering(connection.new_channel(), *queues)
     except amqp.exceptions.AccessRefused:
-        why = "skipped: this user may not create queues"
+        why = "skipped: the RabbitMQ user may not create queues"
         return CheckResult(
-            what="dead letters", state="ok", why=why, fix="check with the user of `orderwright broker setup`"
+            what="dead letters",
+            state="ok",
+            why=why,
+            fix="repeat the check as the RabbitMQ user that runs `orderwright broker setup`",
         )
     finally:
         with suppress(amqp.exceptions.AMQPError):
             for queue in queues:
                 connection.drop_one(queue)
     if arrived_s is None:
-        why, fix = f"a rejected test message did not arrive in {PROBE_S:g} s", "rabbitmqctl enable_feature_flag all"
+        why = f"a rejected test message did not reach the dead-letter queue in {PROBE_S:g} s"
+        fix = "rabbitmqctl enable_feature_flag all"
         return CheckResult(what="dead letters", state="fail", why=why, fix=fix)
-    return CheckResult(what="dead letters", state="ok", why=f"a rejected test message arrived after {arrived_s:.2f} s")
+    return CheckResult(
+        what="dead letters",
+        state="ok",
+        why=f"a rejected test message arrived in the dead-letter queue after {arrived_s:.2f} s",
+    )
 
 
 def _time_dead_lettering(channel: Untyped, probe: str, dead: str) -> float | None:

@@ -1,6 +1,6 @@
 """Sign and verify messages with HMAC-SHA256, for brokers that untrusted clients can also publish to.
 
-The key file has one `id secret` pair per line; `#` starts a comment. The first key signs, and all keys verify.
+The key file has one `name secret` pair per line; `#` starts a comment. The first key signs, and all keys verify.
 
 To rotate a key, first append the new key to the file on every host. Then move it to the top of every file, and finally
 remove the old key. Each process checks the file for changes once per second, and keeps its current keys if the file is

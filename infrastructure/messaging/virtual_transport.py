@@ -1,4 +1,4 @@
-"""Non-blocking base classes for kombu's virtual (non-AMQP) transports: PGMQ and in-memory."""
+"""Base classes that let the PostgreSQL and in-memory message queues check for messages without blocking."""
 
 import socket
 from queue import Empty

@@ -37,11 +37,15 @@ def encode_wakeups(batch: WakeUpBatch) -> bytes:
 def decode_wakeups(body: bytes) -> WakeUpBatch:
     """Parse a wake-up batch. Raises `UndecodableMessage`, never quoting the body."""
     if len(body) > MAX_BYTES:
-        raise UndecodableMessage(f"the wake-up message has {len(body)} bytes, more than {MAX_BYTES}")
+        raise UndecodableMessage(
+            f"the message that notifies workers of ready jobs has {len(body)} bytes, more than {MAX_BYTES}"
+        )
     try:
         payload = _Payload.model_validate_json(body)
     except ValidationError as invalid:
-        raise UndecodableMessage(f"invalid wake-up message: {_first_error(invalid)}") from None
+        raise UndecodableMessage(
+            f"the message that notifies workers of ready jobs is invalid: {_first_error(invalid)}"
+        ) from None
     return WakeUpBatch(step=payload.step, orders=payload.orders)
 
 

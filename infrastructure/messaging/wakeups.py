@@ -12,7 +12,7 @@ def queue_of(step: str) -> str:
 
 
 class WakeUps:
-    """Wake-up publisher. May raise `BrokerUnavailable`; no work is lost, because runs stay due in the database."""
+    """Wake-up publisher. May raise `BrokerUnavailable`; no work is lost, because jobs stay due in the database."""
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher

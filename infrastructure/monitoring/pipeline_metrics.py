@@ -1,6 +1,6 @@
 """Prometheus metrics for the state of the whole pipeline, read from the database during a scrape.
 
-The queries read running totals and open work. Their cost does not depend on the number of finished orders.
+The queries read only precomputed totals and unfinished work, so they do not slow down as finished orders accumulate.
 """
 
 import threading
@@ -41,7 +41,10 @@ class PipelineState:
 
 
 class PipelineCollector(Collector):
-    """Concurrent scrapes share one read. After a failed read, it exports only `orderwright_database_up`."""
+    """Collects the pipeline metrics. Concurrent scrapes share one database read.
+
+    If the read fails, the collector exports only `orderwright_database_up`.
+    """
 
     def __init__(self, read: Callable[[], PipelineState]) -> None:
         self._read = read

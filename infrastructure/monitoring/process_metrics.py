@@ -1,4 +1,4 @@
-"""Serve the Prometheus metrics of one process: its health and resource usage, plus those that its role adds."""
+"""Serve the Prometheus metrics of one Orderwright process over HTTP, including its health and resource usage."""
 
 import errno
 import time
@@ -41,7 +41,7 @@ def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
 
 
 class HeartbeatMetrics:
-    """A `HeartbeatPort` decorator that exports the liveness and readiness of a role's main loop."""
+    """A `HeartbeatPort` decorator that exports the liveness and readiness of a process's main loop."""
 
     def __init__(self, heartbeat: HeartbeatPort, role: str, registry: CollectorRegistry) -> None:
         self._heartbeat = heartbeat

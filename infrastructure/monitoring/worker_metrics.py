@@ -1,6 +1,7 @@
 """Prometheus metrics for one worker's jobs, events and external calls.
 
-Every series is created at startup. This bounds the labels, and lets `rate()` see the first increment.
+The worker creates every time series at startup with the value zero. The number of series is therefore fixed, and
+Prometheus's `rate()` function does not miss the first increment.
 """
 
 import collections
@@ -52,7 +53,7 @@ class PrometheusWorkerMetrics:
             self._limits.labels(service).set_function(partial(lambda name: limits()[name], service))
 
     def record_commit(self, results: Sequence[AdvanceResult], elapsed_s: float) -> None:
-        """Count the batch first, because each increment takes a lock."""
+        """Record a committed batch. Each increment takes a lock, so this adds one total per counter."""
         self._batches.observe(elapsed_s)
         self._flush_calls()
         jobs = [(key.step, outcome) for result in results for key, outcome in job_outcomes(result)]

@@ -1,7 +1,7 @@
-"""Lock and update pending outbox rows for the intake.
+"""Read new orders from the outbox table in the shop's database, and mark each one as accepted or rejected.
 
-Rows are selected by state, never by a saved position, so a transaction that commits late is not skipped. Row locks
-divide the work among processes. PostgreSQL releases the locks of a process that crashes, or that freezes for 10 s.
+Several processes can read the table at once, because each locks the rows that it is handling. PostgreSQL releases those
+locks if the process crashes, or if it freezes for 10 seconds.
 """
 
 import json
@@ -36,12 +36,18 @@ _PRUNE = """DELETE FROM orderwright_outbox WHERE id = ANY (ARRAY(
 ))"""
 _BACKLOG = "SELECT count(*), coalesce(now() - min(created_at), '0') FROM orderwright_outbox WHERE state = 'pending'"
 _CAN_WRITE = "SELECT bool_and(has_table_privilege('orderwright_outbox', p)) FROM unnest(ARRAY['UPDATE', 'DELETE']) p"
-_NO_PRIVILEGE = "the role in outbox_url needs SELECT, UPDATE and DELETE on orderwright_outbox; grant them"
-_NO_TABLE = "the database in outbox_url has no table orderwright_outbox; `orderwright migrate sql --outbox` prints it"
+_NO_PRIVILEGE = "the database role in outbox_url needs SELECT, UPDATE and DELETE on orderwright_outbox; grant them"
+_NO_TABLE = (
+    "the database in outbox_url has no table orderwright_outbox; "
+    "`orderwright migrate sql --outbox` prints the SQL that creates it"
+)
 
 
 class PostgresOutbox:
-    """Implements `Outbox`."""
+    """Implements `Outbox`.
+
+    It selects rows by state, never by a saved position, so it does not skip a row whose transaction commits late.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database

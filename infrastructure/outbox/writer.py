@@ -1,4 +1,8 @@
-"""Create, write and query the outbox table through the application's own connection, without committing."""
+"""Create, write and query the outbox table, in which the shop's application stores orders for Orderwright.
+
+These functions use the application's own database connection and never commit. An order is therefore submitted only if
+the application commits its transaction.
+"""
 
 import json
 import re

@@ -1,7 +1,7 @@
-"""Fast binary encoding of integer[] and text[] query parameters.
+"""Encode Python lists as PostgreSQL integer[] and text[] query parameters, faster than psycopg does by default.
 
-psycopg inspects every element of a plain list, which is three to seven times slower. It also picks the array type from
-the largest integer, so each combination of types would need its own prepared statement.
+psycopg's default encoding inspects every element and is three to seven times slower. It also chooses the array type
+from the largest integer, so one query could need several prepared statements.
 """
 
 from struct import Struct, pack

@@ -1,7 +1,7 @@
 """Circuit breaker state shared by all workers, stored as one PostgreSQL row per external service.
 
-Updates compare and set the row's version. The transition and its reason are logged in the same transaction. All times
-come from the database clock.
+An update succeeds only if no other worker has changed the row since it was read. The same transaction logs the state
+change and its reason. All times come from the database clock.
 """
 
 from collections.abc import Mapping, Sequence
@@ -86,9 +86,9 @@ class PostgresBreakers:
             rows = connection.execute(_SQL["transitions"], {"dependency": dependency, "limit": limit}).fetchall()
         return [
             Transition(
-                dependency=name, at=at, before=State(before), after=State(after), why=why, who=who, process=process
+                dependency=name, at=at, before=State(before), after=State(after), why=reason, who=actor, process=process
             )
-            for name, at, before, after, why, who, process in rows
+            for name, at, before, after, reason, actor, process in rows
         ]
 
 

@@ -51,7 +51,10 @@ class CustomerOrders:
             in_progress = _appenders(transaction.connection)
         while in_progress:
             if time.monotonic() > deadline:
-                raise StoreUnavailable("timed out waiting for another transaction to append; see pg_stat_activity")
+                raise StoreUnavailable(
+                    "timed out waiting for another transaction to finish storing events; look for a long-running "
+                    "transaction in pg_stat_activity"
+                )
             time.sleep(_POLL_INTERVAL_S)
             with self._store.transaction() as transaction:
                 in_progress &= _appenders(transaction.connection)

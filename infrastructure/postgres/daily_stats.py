@@ -1,4 +1,4 @@
-"""Computes order counts, captured and refunded amounts and the backlog for the daily summary.
+"""Computes order counts, payment totals and the backlog for the daily summary email, without reading personal data.
 
 Reads no personal data.
 """

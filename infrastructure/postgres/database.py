@@ -86,17 +86,17 @@ def connect(dsn: str, *, application: str, writable: bool = True, **session: str
             conninfo(dsn, application=application, writable=writable), autocommit=True
         )
         try:
-            configure_session(connection, session, greeted_as=dsn if writable else None)
+            configure_session(connection, session, primary_dsn=dsn if writable else None)
         except BaseException:
             connection.close()
             raise
     return connection
 
 
-def configure_session(connection: Connection, session: Mapping[str, str], *, greeted_as: str | None = None) -> None:
+def configure_session(connection: Connection, session: Mapping[str, str], *, primary_dsn: str | None = None) -> None:
     """Apply the session settings that the DSN does not set itself, unless the connection goes through a pooler.
 
-    If a DSN is passed, also verify that the server is still its primary, and raise an error if it is stale.
+    If `primary_dsn` is given, also raise an error if the server is no longer the primary of that database.
 
     Behind a transaction-mode pooler such as PgBouncer, session state (settings, prepared statements, session locks,
     LISTEN) is lost or leaks to other clients. Such a pooler reports a made-up backend PID at login. If that PID differs
@@ -111,8 +111,8 @@ def configure_session(connection: Connection, session: Mapping[str, str], *, gre
             connection.prepare_threshold = None
             connection.execute(_CONFIGURE_POOLED)
             _warn_pooled_once()
-        if greeted_as is not None:
-            postgres_failover.register_connection(connection, greeted_as)
+        if primary_dsn is not None:
+            postgres_failover.register_connection(connection, primary_dsn)
 
 
 def is_pooled(connection: Connection) -> bool:
@@ -152,7 +152,10 @@ def _identity(dsn: str) -> tuple[Any, ...] | None:
 
 @cache
 def _warn_pooled_once() -> None:
-    log.warning("the database is behind a connection pooler: leases end by expiry only, wake-ups are polled for")
+    log.warning(
+        "the database is behind a connection pooler: Orderwright polls for new jobs, and detects a crashed process "
+        "only when its heartbeat expires"
+    )
 
 
 class TransactionConflict(StoreUnavailable):
@@ -173,7 +176,7 @@ class Database:
             timeout=5.0,
             reconnect_timeout=0.0,
             kwargs={"autocommit": True},
-            configure=partial(configure_session, session={}, greeted_as=dsn if writable else None),
+            configure=partial(configure_session, session={}, primary_dsn=dsn if writable else None),
             check=_check,
             open=True,
         )

@@ -54,7 +54,7 @@ _TIME_CONDITIONS = {"since": SQL("d.died_at >= %s"), "until": SQL("d.died_at < %
 
 
 class PlainNote(NamedTuple):
-    """An unencrypted operator note. `order_id` is set for a run, and `owner` for a message."""
+    """An unencrypted operator note. `order_id` is set for a failed job, and `owner` for a rejected message."""
 
     letter_id: int
     order_id: str | None
@@ -135,12 +135,12 @@ class PostgresDeadLetters:
         """Encrypt up to `limit` plain-text messages from earlier releases. Return the number encrypted."""
         with self._connection() as connection:
             ids = [row[0] for row in connection.execute(_SQL["plain_messages"], {"limit": limit})]
-        for letter in self.get(ids):
-            key = _message_key(self._key_store, letter.origin, letter.message_id, letter.sha256)
+        for dead_letter in self.get(ids):
+            key = _message_key(self._key_store, dead_letter.origin, dead_letter.message_id, dead_letter.sha256)
             with self._connection() as connection:
                 connection.execute(
                     _SQL["store_encrypted"],
-                    {"id": letter.id, **_encrypt_message(key, letter.body or b"", letter.headers)},
+                    {"id": dead_letter.id, **_encrypt_message(key, dead_letter.body or b"", dead_letter.headers)},
                 )
         return len(ids)
 
@@ -195,7 +195,7 @@ class PostgresDeadLetterTransaction:
 
     def get_for_update(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
         rows = self._connection.execute(_SQL["get_for_update"], {"ids": list(ids)}).fetchall()
-        return {letter.id: letter for letter in _to_records(self._key_store, rows)}
+        return {dead_letter.id: dead_letter for dead_letter in _to_records(self._key_store, rows)}
 
     def resolve(self, notes: Sequence[Resolution]) -> None:
         arguments = {
@@ -283,12 +283,12 @@ def _to_records(key_store: EnvelopeKeyStore | None, rows: Sequence[Sequence[Any]
 
 
 def _to_record(row: Sequence[Any], keys: Keys | None) -> DeadLetterRecord:
-    run = None if row[3] is None else RunKey(row[2], Step(row[3]), row[4], row[5])
+    job_key = None if row[3] is None else RunKey(row[2], Step(row[3]), row[4], row[5])
     headers, body = _decrypt_message(row[22], row[23], row[24], keys)
     return DeadLetterRecord(
         id=row[0],
         state=DeadLetterState(row[1]),
-        run=run,
+        run=job_key,
         attempts=row[6],
         deaths=row[7],
         reason=row[8],

@@ -1,4 +1,4 @@
-"""Filtered reads of the event log, and the checkpoints of subscriptions, in PostgreSQL."""
+"""Reads filtered events from the PostgreSQL event log, and stores how far each subscriber has read."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -35,7 +35,7 @@ class PostgresEventFeed:
         return int(position)
 
     def read(self, matching: EventFilter, after: int, up_to: int | None) -> FeedPage:
-        if self._mark <= after < self.head():  # the mark reads pg_locks, which an idle consumer should not poll
+        if self._mark <= after < self.head():  # skip the query of pg_locks while there are no new events
             self._mark = self._low_water_mark()
         end = self._mark if up_to is None else min(self._mark, up_to)
         if not matching.order_id:

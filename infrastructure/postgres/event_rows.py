@@ -1,6 +1,6 @@
-"""Converts append requests to the arguments of the SQL function `append_units`, and `events` rows to objects.
+"""Converts events and job changes to PostgreSQL query parameters, and converts stored rows back to events.
 
-Columns are sent as binary arrays, which costs 1 to 2 microseconds per row instead of 40 as text.
+The parameters are binary arrays, which take 1 to 2 microseconds per row to send. Text would take 40 microseconds.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -12,6 +12,8 @@ from orderwright.application.ports.store import AppendRequest, AppendResult, Lea
 from orderwright.infrastructure.postgres.arrays import Integers, Texts
 from orderwright.infrastructure.serialization import codec
 
+# The parameters of `append_units` by prefix: u = requests, c = version checks, e = events, s = settled jobs,
+# w = new jobs, d = dropped jobs, v = revived jobs, n = orders to make due now. `unit` is the index of a request.
 _COLUMNS = {
     "u": ("group", "command", "meta"),
     "c": ("unit", "stream", "expected"),
@@ -29,7 +31,7 @@ _ARRAY_TYPES: dict[str, type[list[Any]]] = {
 
 
 class AppendCall:
-    """The arguments of one `append_units` call.
+    """The arguments of one call of the SQL function `append_units`, which stores events and job changes.
 
     Requests with contradictory expected versions are marked as conflicts.
     """
@@ -38,20 +40,19 @@ class AppendCall:
         self._tables: dict[str, list[tuple[Any, ...]]] = {name: [] for name in _COLUMNS}
         self._versions: dict[str, int] = {}
         self._locks: set[str] = set()
-        self._holder = holder
+        self._owner = holder
         self._rejected: dict[int, AppendResult] = {}
         self._duplicates = find_duplicates(requests)
         groups = _dependency_groups(requests, self._duplicates)
         for index, request in enumerate(requests):
             if request.carried and holder is None:
-                raise ValueError("`holder` is required when a request has `carried` runs")
+                raise ValueError("`holder` is required when a request has `carried` jobs")
             if index in self._duplicates:
                 self._tables["u"].append((groups[index], None, "{}"))
             else:
                 self._add(index, request, groups[index])
-        self._tables["n"].sort(
-            key=itemgetter(1)
-        )  # a fixed order prevents deadlocks, because this call does not lock these orders
+        # This call does not lock these orders in advance, so it sorts them to prevent deadlocks.
+        self._tables["n"].sort(key=itemgetter(1))
 
     def results(self, rejected: Mapping[int, AppendResult]) -> list[AppendResult]:
         """Return one result per request, given the database's rejections.
@@ -77,7 +78,7 @@ class AppendCall:
                 f"{name}_{column}": _ARRAY_TYPES.get(column, list)(column_values)
                 for column, column_values in zip(fields, values, strict=False)
             }
-        holder = self._holder
+        holder = self._owner
         return {
             "locks": Texts(self._locks),
             "holder": holder.id if holder else None,
@@ -96,7 +97,7 @@ class AppendCall:
             version = self._versions[stream] = self._versions.get(stream, request.expected[stream]) + 1
             name, schema, data = codec.encode(event)
             self._tables["e"].append((index, stream, version, name, schema, data.decode()))
-        self._add_work(index, request)
+        self._add_job_changes(index, request)
 
     def _check_versions(self, index: int, request: AppendRequest) -> None:
         for stream, expected in request.expected.items():
@@ -110,9 +111,9 @@ class AppendCall:
                 )
                 self._tables["c"].append((index, stream, -1))
 
-    def _add_work(self, index: int, request: AppendRequest) -> None:
-        for run in request.settled:
-            key = run.key
+    def _add_job_changes(self, index: int, request: AppendRequest) -> None:
+        for job in request.settled:
+            key = job.key
             self._tables["s"].append(
                 (
                     index,
@@ -120,12 +121,12 @@ class AppendCall:
                     key.step,
                     key.part,
                     key.ordinal,
-                    run.epoch,
-                    run.state,
-                    run.due_in.total_seconds(),
-                    run.keep_attempt and not run.parked_on,
-                    run.error[:2000],
-                    run.parked_on,
+                    job.epoch,
+                    job.state,
+                    job.due_in.total_seconds(),
+                    job.keep_attempt and not job.parked_on,
+                    job.error[:2000],
+                    job.parked_on,
                 )
             )
         for desired in request.wanted:

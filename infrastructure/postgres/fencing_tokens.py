@@ -11,11 +11,11 @@ from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("fences")
+_SQL = load("fencing_tokens")
 
 
 class Fences:
-    """The fences of one database. Connects per call, because calls are rare.
+    """Stores the current fencing token of each lease. Connects per call, because calls are rare.
 
     - A transaction that needs a lease locks the row that stores its token, so no other process can take the lease over.
     - A transaction that starts after a takeover finds a different token and raises `LeaseLost`.
@@ -31,7 +31,7 @@ class Fences:
     def raise_to(self, name: str, epoch: int) -> bool | None:
         """Block writes with tokens older than `epoch`.
 
-        Return False if the fence is already at or above `epoch`, and None if it is locked.
+        Return False if the stored token is already at or above `epoch`, and None if its row is locked.
         """
         arguments = {"name": name, "epoch": epoch}
         with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:

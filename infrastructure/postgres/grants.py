@@ -132,7 +132,9 @@ def revoke(dsn: str, roles: Sequence[str]) -> None:
             try:
                 connection.execute(sql.SQL("REVOKE ALL ON {} FROM {} CASCADE").format(objects, sql.Identifier(role)))
             except psycopg.errors.UndefinedObject:
-                raise Misconfigured(f"there is no role {role!r}: check the name; nothing was revoked") from None
+                raise Misconfigured(
+                    f"there is no role {role!r} in PostgreSQL: check the name; nothing was revoked"
+                ) from None
             except psycopg.errors.UndefinedTable:
                 raise Misconfigured("the database has pending migrations: run `orderwright migrate up`") from None
 
@@ -168,7 +170,9 @@ def _validate_roles(connection: Connection, names: Mapping[str, str]) -> None:
     found: dict[str, bool] = dict(rows.fetchall())
     for kind, name in names.items():
         if name not in found:
-            raise Misconfigured(f"there is no role {name!r}: run CREATE ROLE ... LOGIN as an administrator first")
+            raise Misconfigured(
+                f"there is no role {name!r} in PostgreSQL: run CREATE ROLE ... LOGIN as an administrator first"
+            )
         if found[name]:
             raise Misconfigured(
                 f"{name!r} is a superuser and bypasses privilege checks: create a separate {kind} role in PostgreSQL"

@@ -19,7 +19,7 @@ from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("diagnosis")
+_SQL = load("health_queries")
 OPEN_STAGES = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]
 DEADLINE_S = 60.0
 
@@ -46,7 +46,7 @@ class Diagnosis:
             return is_pooled(connection)
 
     def job_counts(self, *, resting: Iterable[Step] = ()) -> JobCounts:
-        """Return job queue counts. Runs of the given paused steps are counted but do not affect `oldest_due_s`."""
+        """Return job queue counts. Jobs of the given paused steps are counted but do not affect `oldest_due_s`."""
         return JobCounts(*self._fetch_one("job_counts", {"resting": list(resting)}))
 
     def unplanned(self) -> PlanningBacklog:
@@ -66,7 +66,7 @@ class Diagnosis:
         return [name for (name,) in self._rows("processes", {})]
 
     def saturated_services(self) -> list[SaturatedService]:
-        """Return the reports of all running workers."""
+        """Return the external services that running workers report as being at their concurrency limit."""
         return [SaturatedService(*row) for row in self._rows("saturated_services", {})]
 
     def events(self) -> tuple[int, int]:
@@ -104,7 +104,7 @@ class Diagnosis:
         return [name for (name,) in self._rows("older_processes", {"newest": newest_migration()})]
 
     def missing(self, keys: Iterable[RunKey]) -> list[RunKey]:
-        """Return the runs that are not in the job queue."""
+        """Return the jobs that are not in the job queue."""
         rows = [(key.order_id, key.step, key.part, key.ordinal) for key in keys]
         names = ("orders", "steps", "parts", "ordinals")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
@@ -112,7 +112,7 @@ class Diagnosis:
         return [RunKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
 
     def orders_without_jobs(self, limit: int) -> list[str]:
-        """Return open orders with no run, hold or open dead letter. Recheck them, since orders advance concurrently."""
+        """Return open orders with no job, hold or open dead letter. Recheck them, since orders advance concurrently."""
         return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN_STAGES, "limit": limit})]
 
     def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:

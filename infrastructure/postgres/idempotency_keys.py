@@ -1,4 +1,4 @@
-"""Stores recent API requests by idempotency key in PostgreSQL."""
+"""Stores the results of recent API requests by idempotency key, so that a retry returns the original result."""
 
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load

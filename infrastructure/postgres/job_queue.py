@@ -18,7 +18,7 @@ from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("job_queue")
-WAKEUP_INTERVAL = timedelta(seconds=10)  # how long a wake-up postpones the next one for the same run
+WAKEUP_INTERVAL = timedelta(seconds=10)  # how long a wake-up postpones the next one for the same job
 
 
 class PostgresJobQueue:
@@ -29,10 +29,10 @@ class PostgresJobQueue:
     worker can be reclaimed immediately. The job's new fencing token then rejects any late write by the former worker.
     """
 
-    def __init__(self, database: Database, note_time: Callable[[datetime], None], *, direct: str) -> None:
+    def __init__(self, database: Database, sync_clock: Callable[[datetime], None], *, direct: str) -> None:
         self._database = database
         self._direct_dsn = direct
-        self._note_time = note_time
+        self._sync_clock = sync_clock
         self._liveness_locks: dict[int, LivenessLock] = {}
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
@@ -77,21 +77,21 @@ class PostgresJobQueue:
         return [(Step(step), order_id) for step, order_id in rows]
 
     def seconds_until_due(self) -> float:
-        """Return the seconds until the next wake-up is due, or 0 while any run is in progress."""
+        """Return the seconds until the next wake-up is due, or 0 while any job is in progress."""
         [(seconds,)] = self._rows("seconds_until_due", {})
         return float(seconds)
 
     def partitions(self, role: str) -> int:
-        """Return the number of partitions for a role."""
+        """Return the number of partitions for a type of process, such as the relay."""
         return next((int(count) for (count,) in self._rows("partitions", {"role": role})), 1)
 
     def set_partitions(self, role: str, partitions: int) -> None:
-        """Set the number of partitions for a role."""
+        """Set the number of partitions for a type of process, such as the relay."""
         with self._database.connection() as connection:
             connection.execute(_SQL["set_partitions"], {"role": role, "partitions": partitions})
 
     def requeue_orphans(self, *, thorough: bool = False) -> int:
-        return self._requeue_runs_of("dead_owners") + (self._requeue_runs_of("unregistered_owners") if thorough else 0)
+        return self._requeue_jobs_of("dead_owners") + (self._requeue_jobs_of("unregistered_owners") if thorough else 0)
 
     def register(self, name: str, lease: timedelta) -> LeaseOwner:
         lock = LivenessLock(self._direct_dsn, name, lease)
@@ -124,7 +124,7 @@ class PostgresJobQueue:
         return count
 
     def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
-        """Release the runs that the database assigns to this owner but that are not in `held`. Return their number."""
+        """Release the jobs that the database assigns to this owner but that are not in `held`. Return their number."""
         rows = [(key.order_id, key.step, key.part, key.ordinal, epoch) for key, epoch in held]
         names = ("orders", "steps", "parts", "ordinals", "epochs")
         arguments: dict[str, Any] = {name: [row[index] for row in rows] for index, name in enumerate(names)}
@@ -138,7 +138,7 @@ class PostgresJobQueue:
             lock.close()
 
     def abandon_all(self) -> None:
-        """Close all liveness locks. Unreleased runs become orphans immediately."""
+        """Close all liveness locks. Other workers can then take over this process's jobs immediately."""
         for holder_id in list(self._liveness_locks):
             self.abandon(LeaseOwner(id=holder_id, epoch=0))
 
@@ -148,7 +148,7 @@ class PostgresJobQueue:
             return connection.execute(_SQL["delete_expired_owners"]).rowcount
 
     def runs(self, order_id: str | None = None) -> list[RunRow]:
-        """Return the runs of one order, or of all orders."""
+        """Return the jobs of one order, or of all orders."""
         rows = self._rows("runs", {"order": order_id})
         return [RunRow(_key(row[:4]), *row[4:]) for row in rows]
 
@@ -162,14 +162,14 @@ class PostgresJobQueue:
         return [DeadLetter(*row) for row in self._rows("dead_letters", {})]
 
     def enqueue_missing(self, desired: Iterable[DesiredRun]) -> int:
-        """Enqueue the runs that are missing, for `work rebuild`. Return the number inserted."""
-        rows = [(w.key.order_id, w.key.step, w.key.part, w.key.ordinal, w.due) for w in desired]
+        """Enqueue the jobs that are missing from the queue. Return the number inserted."""
+        rows = [(job.key.order_id, job.key.step, job.key.part, job.key.ordinal, job.due) for job in desired]
         names = ("orders", "steps", "parts", "ordinals", "dues")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
         with self._database.connection() as connection:
             return connection.execute(_SQL["insert_missing"], arguments).rowcount
 
-    def _requeue_runs_of(self, owners_query: str) -> int:
+    def _requeue_jobs_of(self, owners_query: str) -> int:
         dead_owners = [holder for (holder,) in self._rows(owners_query, {})]
         if not dead_owners:
             return 0
@@ -183,7 +183,7 @@ class PostgresJobQueue:
     def _claim(self, name: str, arguments: dict[str, Any]) -> list[Run]:
         rows = self._rows(name, arguments)
         if rows:
-            self._note_time(rows[0][8])
+            self._sync_clock(rows[0][8])
         return [Run(_key(row[:4]), *row[4:8]) for row in rows]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:

@@ -57,7 +57,7 @@ class PostgresLeases:
         return lock is not None and lock.is_held
 
     def guard(self, transaction: Connection, grant: Grant) -> None:
-        """Guard `transaction`, which is a connection with an open transaction."""
+        """Verify the lease on `transaction`, a connection with an open transaction. Raises `LeaseLost`."""
         guard(transaction, grant)
 
     def release(self, grant: Grant) -> bool:
@@ -88,10 +88,10 @@ class PostgresLeases:
                 since=since,
                 expires_at=expires_at,
                 outside=outside,
-                beacon=beacon,
+                beacon=has_liveness_lock,
                 held=held,
             )
-            for name, holder, epoch, since, expires_at, outside, beacon, held in self._lease_rows()
+            for name, holder, epoch, since, expires_at, outside, has_liveness_lock, held in self._lease_rows()
         ]
 
     def _lease_rows(self) -> list[tuple[Any, ...]]:
@@ -104,7 +104,7 @@ class PostgresLeases:
     def _lock_of(self, holder: LeaseOwner) -> LivenessLock:
         lock = self._liveness_locks.get(holder.id)
         if lock is None or lock.is_closed:
-            raise StoreUnavailable("the lease owner's database connection is closed")
+            raise StoreUnavailable("the database connection that holds this process's leases is closed")
         return lock
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
@@ -113,6 +113,6 @@ class PostgresLeases:
 
 
 def guard(connection: Connection, grant: Grant) -> None:
-    """Guard the open transaction of a connection. Raises `LeaseLost`."""
+    """Verify the lease, and prevent a takeover until the connection's transaction ends. Raises `LeaseLost`."""
     if connection.execute(_SQL["guard"], {"name": grant.name, "epoch": grant.epoch}).fetchone() is None:
         raise LeaseLost(grant.name, grant.epoch)

@@ -99,9 +99,12 @@ class LivenessLock:
         with translate_errors(), with_timeout(self._connection, self._timeout_s), self._connection.transaction():
             row = self._connection.execute(_SQL["register"], arguments).fetchone()
             if row is None:
-                raise StoreUnavailable("could not register the lease owner")
+                raise StoreUnavailable("could not register this process in the database")
             if can_lock and not self._try_lock(row[0]):
-                raise StoreUnavailable("the liveness lock for a new lease owner is already held")
+                raise StoreUnavailable(
+                    "could not register this process in the database: another session holds the advisory lock for "
+                    "its ID"
+                )
         return LeaseOwner(id=row[0], epoch=row[1])
 
     def _detect_timeline_change(self) -> None:

@@ -135,7 +135,7 @@ def wait(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> No
         except Transient as error:
             pending, reason = [""], str(error)
         except InsufficientPrivilege:
-            pending, reason = [""], "this role has no privileges yet: run `orderwright migrate grants`"
+            pending, reason = [""], "this database role has no privileges yet: run `orderwright migrate grants`"
         if not pending:
             return
         if backoff.is_expired():

@@ -1,8 +1,6 @@
-"""Loads the SQL migration files from a checkout or an installed wheel.
+"""Loads the SQL migration files and computes their checksums, which reveal later edits.
 
-Files are named `NNNN_name.sql` and applied in order, forward only. A checksum detects edits to applied files. Each file
-runs in one transaction unless it is marked `-- migrate:no-transaction`. Such a file must hold one idempotent statement
-(`CREATE INDEX CONCURRENTLY IF NOT EXISTS`), because the runner can crash before recording it.
+Files are named `NNNN_name.sql` and are applied in numerical order. A migration cannot be undone.
 """
 
 import hashlib
@@ -27,7 +25,12 @@ _RELEASED_CHECKSUMS = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Migration:
-    """One migration file."""
+    """One migration file.
+
+    The file runs in one transaction unless it is marked `-- migrate:no-transaction`. A marked file must contain one
+    idempotent statement, such as `CREATE INDEX CONCURRENTLY IF NOT EXISTS`, because it runs again if the process
+    crashes before recording it.
+    """
 
     version: int
     name: str

@@ -1,7 +1,4 @@
-"""Stores in PostgreSQL which order each payment at the payment provider belongs to.
-
-The SQL function `append_units` inserts most of these rows when it stores the order's events.
-"""
+"""Stores in PostgreSQL which order each payment belongs to, so that two orders cannot use the same payment."""
 
 from collections.abc import Mapping, Sequence
 
@@ -14,7 +11,7 @@ _INSTALLATION = "SELECT id, legacy_keys, shared_payments FROM installation"
 
 
 class PostgresPaymentBindings:
-    """Implements `PaymentBindings`."""
+    """Implements `PaymentBindings`. The SQL function `append_units` inserts most rows, with the order's events."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

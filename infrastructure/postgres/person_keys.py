@@ -1,4 +1,4 @@
-"""Stores per-customer encryption keys, wrapped by the master key, in PostgreSQL."""
+"""Stores each customer's encryption key in PostgreSQL. The keys are themselves encrypted with the master key."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -20,7 +20,7 @@ class KeyAccessDenied(Misconfigured):
     def __init__(self) -> None:
         super().__init__(
             "this database role cannot access the customer keys (table person_keys): "
-            "run `orderwright migrate grants` as the owner, "
+            "run `orderwright migrate grants` as the owner of the tables, "
             "or set ORDERWRIGHT_KEYS_URL to a role that has access"
         )
 

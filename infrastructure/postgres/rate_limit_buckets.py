@@ -1,18 +1,18 @@
-"""A token bucket per external service in PostgreSQL, which rate-limits calls across all workers.
-
-Each row stores the time up to which tokens have been issued, by the database clock. A caller gets the tokens accrued
-since then, capped at `BURST_S` seconds' worth so that an idle period does not cause a large burst.
-"""
+"""Limits the rate of calls to each external service, using a token bucket in PostgreSQL that all workers share."""
 
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load
 
 BURST_S = 0.5
-_SQL = load("call_rates")
+_SQL = load("rate_limit_buckets")
 
 
 class PostgresCallRates:
-    """Implements `CallRates`. Thread-safe. Any method may raise `StoreUnavailable`."""
+    """Implements `CallRates`. Thread-safe. Any method may raise `StoreUnavailable`.
+
+    Each row stores the database time up to which tokens have been issued. A caller gets the tokens that have accrued
+    since then. Tokens accrue for at most `BURST_S` seconds, so that an idle period does not cause a large burst.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database

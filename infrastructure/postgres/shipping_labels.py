@@ -1,4 +1,4 @@
-"""Stores encrypted label files and the label provider's shipment IDs in PostgreSQL."""
+"""Stores encrypted shipping label files, and the shipment IDs from services such as EasyPost, in PostgreSQL."""
 
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.infrastructure.postgres.database import Database

@@ -1,6 +1,7 @@
-"""Stock snapshots and stock event queries in PostgreSQL.
+"""Reads stock events, and stores snapshots of stock levels, in PostgreSQL.
 
-Snapshots are only a cache. If their table is missing or inaccessible, streams are read from the first event.
+Snapshots are only a cache. If their table is missing or inaccessible, Orderwright computes stock levels from all
+events.
 """
 
 from collections.abc import Callable, Mapping, Sequence

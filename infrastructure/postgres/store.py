@@ -36,8 +36,8 @@ class PostgresStore(PostgresJobQueue):
     def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, direct: str | None = None) -> None:
         self._database = Database(dsn, application=application, size=size)
         self._mark = LowWaterMark()
-        self._mark_history: tuple[int, int] | None = None
-        self._history: tuple[int, int] | None = None
+        self._mark_timeline: tuple[int, int] | None = None
+        self._timeline: tuple[int, int] | None = None
         self._mark_lock = threading.Lock()
         self._clock = _DatabaseClock()
         self._notifier = AppendNotifier()
@@ -102,11 +102,11 @@ class PostgresStore(PostgresJobQueue):
 
     def low_water_mark(self) -> int:
         with self._mark_lock, self._database.connection() as connection:
-            if (history := timeline_of(connection)) != self._mark_history:
-                self._mark, self._mark_history = LowWaterMark(), history  # positions may restart below the old mark
+            if (timeline := timeline_of(connection)) != self._mark_timeline:
+                self._mark, self._mark_timeline = LowWaterMark(), timeline  # positions may restart below the old mark
             head = _scalar(connection, "head")
-            holders = {row[0] for row in connection.execute(_SQL["appenders"])}
-            return self._mark.observe(head, holders)
+            appenders = {row[0] for row in connection.execute(_SQL["appenders"])}
+            return self._mark.observe(head, appenders)
 
     def head(self) -> int:
         with self._database.connection() as connection:
@@ -119,17 +119,21 @@ class PostgresStore(PostgresJobQueue):
         return self._clock.now()
 
     def close(self) -> None:
-        """Close all connections; runs that were not released become orphans at once."""
+        """Close all connections. Other workers can then take over this process's jobs immediately."""
         self.abandon_all()
         self._database.close()
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
-        """Borrow a connection. Raises once after a failover or restore, because callers may have cached lost events."""
+        """Borrow a connection.
+
+        The first call after a failover or restore raises `StoreUnavailable`, because the caller may have cached events
+        that the database has lost.
+        """
         with self._database.connection() as connection:
-            history, before = timeline_of(connection), self._history
-            self._history = history or before
-            if None not in {history, before} and history != before:
+            timeline, before = timeline_of(connection), self._timeline
+            self._timeline = timeline or before
+            if None not in {timeline, before} and timeline != before:
                 raise StoreUnavailable("the database timeline changed after a failover or restore")
             yield connection
 

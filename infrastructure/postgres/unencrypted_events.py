@@ -54,7 +54,7 @@ class UnencryptedEvents:
     def _reserve(self) -> None:
         if not self._rows(_SQL["is_owner"], {})[0][0]:
             raise Misconfigured(
-                "only the owner of the tables may encrypt old events: use the role that runs `migrate up`"
+                "only the owner of the tables may encrypt old events: use the database role that runs `migrate up`"
             )
         if not self._rows(_PROJECTIONS["reserve_rebuild"], {"name": _MODEL})[0][0]:
             raise CommandRefused(f"the projection {_MODEL} is being rebuilt; retry after the replay has finished")

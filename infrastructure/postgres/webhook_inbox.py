@@ -55,7 +55,7 @@ class PostgresWebhookInbox:
             connection.execute(_SQL["advance_cursor"], {"position": position})
 
     def expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]:
-        """Make the runs that are polling an external service due now.
+        """Make the jobs that are polling an external service due now.
 
         Return their steps, and whether a lookup is already in progress and so may get a stale response.
         """
@@ -77,11 +77,11 @@ class PostgresWebhookInbox:
             [(lag_s,)] = connection.execute(_SQL["lag"]).fetchall()
         return float(lag_s)
 
-    def _update(self, name: str, webhook: WebhookEvent, trouble: str, **extra: Any) -> None:  # noqa: ANN401 - columns
+    def _update(self, name: str, webhook: WebhookEvent, error: str, **extra: Any) -> None:  # noqa: ANN401 - columns
         arguments = {
             "service": webhook.service,
             "id": webhook.id,
-            "trouble": trouble[:_MAX_ERROR_LENGTH].replace("\0", ""),
+            "trouble": error[:_MAX_ERROR_LENGTH].replace("\0", ""),
         }
         with self._connection() as connection:
             connection.execute(_SQL[name], arguments | extra)

@@ -47,7 +47,7 @@ def encode(event: object) -> tuple[str, int, bytes]:
     except (TypeError, ValueError, RecursionError) as error:
         raise Poison(f"{name} cannot be stored ({type(error).__name__})") from None  # the cause quotes event data
     if not round_trips:
-        raise Poison(f"{name} would not be read back as it was written")
+        raise Poison(f"the event {name} cannot be stored: its values change when converted to JSON and back")
     if _NUL in data and _has_nul(orjson.loads(data)):
         raise Poison(f"{name} contains a NUL character, which jsonb cannot store")
     return name, SCHEMAS[name], data
@@ -89,7 +89,7 @@ def encode_meta(meta: Meta) -> bytes:
     except (TypeError, ValueError) as error:
         raise Poison(f"metadata cannot be stored ({type(error).__name__})") from None
     if not round_trips:
-        raise Poison("metadata would not be read back as it was written")
+        raise Poison("event metadata cannot be stored: its values change when converted to JSON and back")
     return data
 
 

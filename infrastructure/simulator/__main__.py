@@ -16,7 +16,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = _parser()
     options = parser.parse_args(arguments)
     try:
-        behaviour = _parse_behavior(options.config, options.latency_ms)
+        behavior = _parse_behavior(options.config, options.latency_ms)
     except (ValueError, ValidationError) as error:
         parser.error(f"--config: {error}")
     config = SimulatorConfig(
@@ -24,7 +24,7 @@ def main(arguments: list[str] | None = None) -> int:
         port=options.port,
         port_file=options.port_file,
         seed=options.seed,
-        behavior=behaviour,
+        behavior=behavior,
     )
     try:
         serve(config)

@@ -35,10 +35,10 @@ class BatchProcessor:
         self._failed_reads: Counter[tuple[Operation, str]] = Counter()
         self._usage: dict[str, CapacityTracker] = defaultdict(CapacityTracker)
 
-    def set_behavior(self, behaviour: Behavior) -> None:
+    def set_behavior(self, behavior: Behavior) -> None:
         with self._ledger.transaction():
-            self._ledger.run("add_control", at=self._clock_ms(), behaviour=behaviour.model_dump_json())
-        self.behavior = behaviour
+            self._ledger.run("add_control", at=self._clock_ms(), behaviour=behavior.model_dump_json())
+        self.behavior = behavior
 
     def serve(self, calls: Sequence[Call]) -> list[Reply]:
         """Commit the calls and return their replies in order. On failure, roll back and reply 500 to all."""
@@ -115,14 +115,14 @@ class BatchProcessor:
             self._failed_reads[read_key] += 1
         return fault
 
-    def _look_up_status(self, inquiry: StatusLookup) -> OperationResult:
+    def _look_up_status(self, lookup: StatusLookup) -> OperationResult:
         now_ms = self._clock_ms()
-        record = self._idempotency.inquire(inquiry, self.behavior, now_ms)
+        record = self._idempotency.inquire(lookup, self.behavior, now_ms)
         if record is None:
             return OperationResult(
                 status=404, body={"error": "unknown_key", "message": "no operation with this key is known"}
             )
-        return self._stored_response(inquiry.key, record, now_ms)
+        return self._stored_response(lookup.key, record, now_ms)
 
     def _stored_response(self, key: str, record: IdempotencyRecord, now_ms: int) -> OperationResult:
         if pending_ms := record.pending_ms(now_ms):

@@ -1,4 +1,4 @@
-"""Fake carrier: label purchases and refunds, handovers and tracking.
+"""Fake shipping carrier that sells and refunds labels, accepts parcels and reports their tracking status.
 
 Handing a parcel to the carrier cannot be undone. Repeating it, even with a new idempotency key, returns the original
 pickup record.
@@ -119,6 +119,6 @@ def _delivery_outcome(context: RequestContext, tracking: str) -> str:
 
 
 def _transit_ms(context: RequestContext, tracking: str) -> int:
-    behaviour = context.behavior
-    jitter = behaviour.transit_jitter_ms * context.draw("transit", tracking) if behaviour.transit_jitter_ms else 0
-    return int(behaviour.transit_ms + jitter)
+    behavior = context.behavior
+    jitter = behavior.transit_jitter_ms * context.draw("transit", tracking) if behavior.transit_jitter_ms else 0
+    return int(behavior.transit_ms + jitter)

@@ -1,7 +1,7 @@
-"""The simulator's HTTP/1.1 connection handler, with transport-level fault injection.
+"""Handle HTTP/1.1 connections to the fake external services, and simulate network faults.
 
-It uses a raw asyncio transport because web frameworks prevent most of these faults, such as dropped connections and
-headers sent byte by byte. It also serves several times more requests per second.
+The faults include dropped connections and responses that arrive byte by byte. Web frameworks cannot produce most of
+them, so this module uses asyncio directly, which is also several times faster.
 """
 
 import asyncio

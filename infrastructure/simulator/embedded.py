@@ -16,9 +16,9 @@ class EmbeddedSimulator:
     `intercept` may replace each call before it runs, to inject an outcome that has no behavior setting.
     """
 
-    def __init__(self, behaviour: Behavior, *, seed: int, clock_ms: Callable[[], int]) -> None:
+    def __init__(self, behavior: Behavior, *, seed: int, clock_ms: Callable[[], int]) -> None:
         self.ledger = Ledger(None)
-        self.processor = BatchProcessor(self.ledger, seed=seed, behavior=behaviour, clock_ms=clock_ms)
+        self.processor = BatchProcessor(self.ledger, seed=seed, behavior=behavior, clock_ms=clock_ms)
         self.intercept: Callable[[Call], Call] = lambda call: call
         self._router = Router(self.processor, self.ledger)
         self._lock = Lock()

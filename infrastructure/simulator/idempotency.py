@@ -35,19 +35,19 @@ class IdempotencyStore:
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
 
-    def find(self, call: Mutation, behaviour: Behavior, now_ms: int) -> tuple[IdempotencyRecord | None, int]:
+    def find(self, call: Mutation, behavior: Behavior, now_ms: int) -> tuple[IdempotencyRecord | None, int]:
         """Return the key's unexpired record, if any, and its current generation. Mark an expired record as such."""
         record = _to_record(self._ledger.row("find_request", service=call.service, key=call.key))
-        if record is None or record.acted_at is None or behaviour.is_within_key_ttl(now_ms - record.acted_at):
+        if record is None or record.acted_at is None or behavior.is_within_key_ttl(now_ms - record.acted_at):
             return record, record.generation if record else 0
         self._ledger.run("forget_request", id=record.id, at=now_ms)
         return None, record.generation + 1
 
-    def inquire(self, inquiry: StatusLookup, behaviour: Behavior, now_ms: int) -> IdempotencyRecord | None:
+    def inquire(self, lookup: StatusLookup, behavior: Behavior, now_ms: int) -> IdempotencyRecord | None:
         """Return the key's latest executed operation, if it is within the status lookup TTL."""
         for query in ("find_request", "last_forgotten"):
-            record = _to_record(self._ledger.row(query, service=inquiry.service, key=inquiry.key))
-            if record and record.acted_at is not None and behaviour.is_within_lookup_ttl(now_ms - record.acted_at):
+            record = _to_record(self._ledger.row(query, service=lookup.service, key=lookup.key))
+            if record and record.acted_at is not None and behavior.is_within_lookup_ttl(now_ms - record.acted_at):
                 return record
         return None
 

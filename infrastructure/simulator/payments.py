@@ -129,15 +129,15 @@ def _rejection_code(context: RequestContext, row: Row) -> str | None:
 
 def _decline(context: RequestContext, body: Authorization) -> tuple[str, bool] | None:
     """Return (decline code, is hard) or None. Declines are per order; a soft one may succeed with a later key."""
-    behaviour, order_id = context.behavior, body.order_id
-    if behaviour.one_use and context.ledger.row("is_used", order_id=order_id, token=body.token):
+    behavior, order_id = context.behavior, body.order_id
+    if behavior.one_use and context.ledger.row("is_used", order_id=order_id, token=body.token):
         return "no_stored_payment_method", False
-    if context.chance(behaviour.hard_decline_share, "hard", order_id):
+    if context.chance(behavior.hard_decline_share, "hard", order_id):
         return "stolen_card", True
-    if not context.chance(behaviour.soft_decline_share, "soft", order_id):
+    if not context.chance(behavior.soft_decline_share, "soft", order_id):
         return None
     declined_before = context.ledger.row("has_declined", order_id=order_id) is not None
-    if declined_before and context.chance(behaviour.soft_recovery_share, "recovery", context.key):
+    if declined_before and context.chance(behavior.soft_recovery_share, "recovery", context.key):
         return None
     return "insufficient_funds", False
 

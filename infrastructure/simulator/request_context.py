@@ -19,8 +19,8 @@ class RequestContext:
     key: str
     generation: int = 0
 
-    def chance(self, share: float, *subject: object) -> bool:
-        return share > 0 and random_fraction(self.seed, *subject) < share
+    def chance(self, probability: float, *subject: object) -> bool:
+        return probability > 0 and random_fraction(self.seed, *subject) < probability
 
     def draw(self, *subject: object) -> float:
         return random_fraction(self.seed, *subject)

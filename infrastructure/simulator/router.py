@@ -1,17 +1,6 @@
-"""URL routing and request validation for the simulator.
+"""Route and validate HTTP requests to the fake external services, such as the payment gateway and carrier.
 
-    POST /risk/assessments        POST /payments/authorizations   POST /carrier/labels         POST /mail/messages
-                                  POST /payments/captures         POST /carrier/label-refunds
-                                  POST /payments/voids            POST /carrier/handovers
-                                  POST /payments/refunds          POST /warehouse/picks
-                                                                  POST /warehouse/stand-downs
-                                                                  POST /carrier/return-labels
-    GET /{risk,payments,carrier,warehouse,mail}/operations/{key}  GET /carrier/parcels/{tracking}
-                                                                  GET /warehouse/picks/{reference}
-    GET /payments/movements/{cursor}
-    GET, PUT /control             GET /ledger/{summary,rates}     GET /healthz
-
-Every POST carries an `Idempotency-Key` header and a JSON body.
+Every POST needs an `Idempotency-Key` header and a JSON body.
 """
 
 import json
@@ -84,7 +73,18 @@ _ROUTES: dict[str, _Route] = {
 
 
 class Router:
-    """Converts a request to a call for the batch processor, or replies directly to invalid and control requests."""
+    """Converts a request to a call for the batch processor, or replies directly to invalid and control requests.
+
+    `_ROUTES` lists the POST endpoints. The others are:
+
+        GET /{risk,payments,carrier,warehouse,mail}/operations/{key}
+        GET /carrier/parcels/{tracking}
+        GET /warehouse/picks/{reference}
+        GET /payments/movements/{cursor}
+        GET /ledger/{summary,rates}
+        GET /healthz
+        GET, PUT /control
+    """
 
     def __init__(self, processor: BatchProcessor, ledger: Ledger) -> None:
         self._processor = processor

@@ -252,7 +252,7 @@ def test_a_broker_made_by_definitions_passes_the_check(configured_node: RabbitNo
     results = run_check(url_of(configured_node, "setup"))
     assert {entry.state for entry in results.values()} == {"ok"}
     assert "left to policies" in results["ow_risk"].why
-    assert "arrived after" in results["dead letters"].why
+    assert "arrived in the dead-letter queue after" in results["dead letters"].why
 
 
 def test_check_reports_what_it_skipped_for_lack_of_permissions(configured_node: RabbitNode) -> None:

@@ -117,7 +117,7 @@ class MemoryTransaction:
 def _validate(units: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:
     for request in units:
         if request.carried and holder is None:
-            raise ValueError("`holder` is required when a request has `carried` runs")
+            raise ValueError("`holder` is required when a request has `carried` jobs")
         for text in (
             request.meta.command_id,
             request.meta.causation_id,

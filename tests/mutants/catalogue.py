@@ -86,7 +86,7 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M9", "the projector reads past uncommitted events", "flaky_services", "K5 K16 K27"),
         Edit(
             "infrastructure/postgres/projections/projector.py",
-            "        return self._mark.observe(head[0], holders)",
+            "        return self._mark.observe(head[0], appenders)",
             "        return head[0]",
         ),
     ),

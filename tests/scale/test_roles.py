@@ -143,7 +143,7 @@ def test_writer_can_read_encryption_keys_if_there_is_no_keys_role(logins: Logins
     select = "SELECT wrapped FROM person_keys"
     writer = str(conninfo_to_dict(logins["writer"])["user"])
     assert not _allowed(logins["writer"], select)
-    message = "run `orderwright migrate grants` as the owner, or set ORDERWRIGHT_KEYS_URL"
+    message = "run `orderwright migrate grants` as the owner of the tables, or set ORDERWRIGHT_KEYS_URL"
     with _key_store(logins["writer"]) as key_store, pytest.raises(Misconfigured, match=message):
         key_store.check()
     grants.grant(database, {"writer": writer})

@@ -1,7 +1,8 @@
-"""Buy, refund and track labels at EasyPost.
+"""Buy, refund and track shipping labels through the EasyPost API.
 
-EasyPost has no idempotency keys, but creating a shipment is free and each shipment can be bought only once. The adapter
-therefore commits the shipment ID before it buys, and every attempt with the same key uses that shipment.
+A retry must not buy a second label, but EasyPost has no idempotency keys. The adapter therefore first creates an
+EasyPost shipment, which is free, and saves its ID in the database. Every retry uses that shipment, and EasyPost sells
+only one label per shipment.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -74,7 +75,10 @@ class EasyPostCarrier:
         return outside.Refused(code=code)
 
     def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted:
-        raise Poison(f"EasyPost cannot accept parcel {request.tracking}: set warehouse_service")
+        raise Poison(
+            f"cannot hand parcel {request.tracking} over to the carrier through EasyPost: set warehouse_service, so "
+            "that the warehouse reports each shipment"
+        )
 
     @_database_errors()
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
@@ -95,7 +99,10 @@ class EasyPostCarrier:
             return None
         shipment = self._get(shipment_id)
         if shipment.reference != reference(request):
-            raise Incident(f"the key {request.key} belongs to shipment {shipment_id}, which is for a different parcel")
+            raise Incident(
+                f"the idempotency key {request.key} belongs to EasyPost shipment {shipment_id}, which is for a "
+                "different parcel"
+            )
         return shipment
 
     def _create_shipment(self, request: outside.BuyLabel) -> Shipment | outside.Refused:

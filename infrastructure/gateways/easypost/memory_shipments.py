@@ -1,4 +1,4 @@
-"""In-memory `CarrierShipments` for conformance checks, which run without a database."""
+"""Store EasyPost shipment IDs in memory, so that the EasyPost adapter can be checked without a database."""
 
 
 class MemoryShipments:

@@ -1,4 +1,4 @@
-"""Choose one of a shipment's rates for the order's service level."""
+"""Choose the cheapest EasyPost shipping rate that meets the order's service level, such as standard or express."""
 
 from collections.abc import Sequence
 

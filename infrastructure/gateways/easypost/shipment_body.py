@@ -1,4 +1,4 @@
-"""Convert a label request to the body of `POST /v2/shipments`. EasyPost uses ounces and inches."""
+"""Build the JSON body that creates an EasyPost shipment, converting weights to ounces and sizes to inches."""
 
 from math import ceil
 

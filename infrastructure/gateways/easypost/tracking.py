@@ -1,4 +1,4 @@
-"""Convert an EasyPost shipment's tracker to a parcel status."""
+"""Convert EasyPost's tracking data to a parcel status, such as in transit or delivered."""
 
 from datetime import datetime, timedelta
 

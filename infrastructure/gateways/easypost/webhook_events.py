@@ -1,4 +1,4 @@
-"""Parse EasyPost webhooks. Only IDs are kept, because the payload contains addresses."""
+"""Parse EasyPost webhooks, keeping only their IDs so that customer addresses are not stored."""
 
 from pydantic import ValidationError
 

@@ -50,8 +50,9 @@ def raise_for_reply(reply: Reply) -> None:
 def check_rejection(reply: Reply, recipient: str, *, after_data: bool = False) -> Refused | None:
     """Return `Refused` for a bad recipient or None on acceptance, and raise for any other reply.
 
-    After the message data, a full or disabled mailbox may be the sender's. Errors are logged and stored, so the
-    recipient's address is redacted.
+    A reply to the message body (`after_data`) that reports a full or disabled mailbox may refer to the sender's
+    mailbox, so it does not count as a bad recipient. Errors are logged and stored, so the recipient's address is
+    redacted.
     """
     code, text = reply
     text = re.sub(re.escape(recipient.encode()), b"(customer)", text, flags=re.IGNORECASE)

@@ -1,6 +1,7 @@
-"""Convert amounts between ISO 4217 minor units and Stripe's units (docs.stripe.com/currencies).
+"""Convert amounts between ISO 4217 minor units, such as cents, and the units of Stripe's API.
 
-Stripe uses two decimals for ISK and UGX and none for MGA, and requires three-decimal amounts to end in 0.
+The units differ for a few currencies: Stripe uses two decimals for ISK and UGX, and none for MGA. In currencies with
+three decimals, Stripe requires the last digit to be 0. See docs.stripe.com/currencies.
 """
 
 from orderwright.domain.currencies import EXPONENTS

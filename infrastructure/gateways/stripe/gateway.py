@@ -1,4 +1,4 @@
-"""Stripe implementation of the `PaymentGateway` port."""
+"""The payment gateway adapter for Stripe: authorize, capture, void, refund and look up payments."""
 
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime

@@ -1,4 +1,7 @@
-"""Map the status of a PaymentIntent to an authorization result (docs.stripe.com/payments/paymentintents/lifecycle)."""
+"""Convert the status of a Stripe payment (a PaymentIntent) to a result: authorized, captured, declined or pending.
+
+See docs.stripe.com/payments/paymentintents/lifecycle.
+"""
 
 from datetime import UTC, datetime, timedelta
 

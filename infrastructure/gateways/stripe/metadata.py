@@ -1,8 +1,6 @@
 """Names of the metadata fields that Orderwright sets on Stripe objects to link them to orders.
 
 Staff see these fields in the Stripe Dashboard, and Orderwright reads them to learn whether a request took effect.
-Stripe allows only 50 fields per object (docs.stripe.com/api/metadata), so each capture overwrites the record of the
-previous one. That is safe because an order has only one payment request in progress at a time.
 """
 
 from hashlib import sha256
@@ -14,6 +12,8 @@ MAX_KEY_LENGTH = 255
 INSTALLATION = "orderwright_installation"
 ORDER = "orderwright_order"
 KEY = "orderwright_key"
+# Stripe allows only 50 fields per object (docs.stripe.com/api/metadata), so each capture overwrites this one field.
+# That is safe because an order has only one payment request in progress at a time.
 CAPTURE = "orderwright_capture"
 EXPECTED = "orderwright_expected_by"
 """The order that is waiting for this payment. It only routes webhooks and does not reserve the payment."""

@@ -20,7 +20,11 @@ ANOTHER_ORDER = "payment_of_another_order"
 
 
 class Installation:
-    """Without `bindings`, as in health and conformance checks, there is no ID and only the metadata is checked."""
+    """Tags and recognizes the Stripe objects of this Orderwright installation.
+
+    Health and conformance checks have no database and pass no `bindings`. There is then no installation ID, and only
+    Stripe's metadata decides which order owns a payment.
+    """
 
     def __init__(self, bindings: PaymentBindings | None = None) -> None:
         self.bindings = bindings
@@ -61,10 +65,13 @@ class Installation:
             raise Transient(f"cannot check which order owns {object_id}: {error}") from error
 
     def reject_shared(self, request: CapturePayment | VoidPayment | RefundPayment) -> Refused | None:
-        """Reject an operation on another order's payment that an earlier release also accepted for this order."""
+        """Reject the request if its payment belongs to another order. Earlier releases let two orders share one."""
         owner = self._record.shared_payments.get(request.authorization)
         return Refused(code=ANOTHER_ORDER) if owner and owner != order_of(request.key) else None
 
     def _id_for(self, key: str) -> str:
-        """An operation that was open during the upgrade must be resent with exactly the same key and body."""
+        """Return the installation ID for a request, or "" if an earlier release started the request without one.
+
+        A request that was in progress during the upgrade must be resent with exactly the same key and body.
+        """
         return "" if key in self._legacy_keys else self._record.id

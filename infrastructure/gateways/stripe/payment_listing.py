@@ -43,7 +43,11 @@ class StripePaymentListing:
             fields["starting_after"] = page.data[-1].id
 
     def get(self, reference: str) -> ProviderPayment | None:
-        """Add up the refunds themselves, rather than rely on how the charge counts pending and failed ones."""
+        """Return one payment, or None if it is missing or belongs to another installation.
+
+        This method adds up the individual refunds, so it does not depend on whether Stripe's total includes pending and
+        failed ones.
+        """
         intent = _with_retries(lambda: self._client.find_optional(intent_path(reference), Intent, WITH_CHARGE))
         if intent is None or self._client.installation.is_foreign(intent.metadata):
             return None

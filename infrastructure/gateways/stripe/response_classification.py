@@ -38,13 +38,15 @@ def parse(response: HttpResponse, expected: type[M]) -> M | Problem:
     if response.status != 200:
         return _classify_error(response)
     if not is_json(response):
-        raise OutcomeUnknown(f"{_describe(response)} without JSON")
+        raise OutcomeUnknown(f"Stripe returned {_describe(response)} without JSON")
     try:
         return expected.model_validate_json(response.body)
     except ValidationError as error:
         first = error.errors(include_url=False, include_input=False, include_context=False)[0]
         field_path = ".".join(map(str, first["loc"]))
-        raise OutcomeUnknown(f"{_describe(response)} with an invalid body: {field_path} {first['type']}") from None
+        raise OutcomeUnknown(
+            f"Stripe returned {_describe(response)} with an invalid body: {field_path} {first['type']}"
+        ) from None
 
 
 def _classify_error(response: HttpResponse) -> Problem:

@@ -1,4 +1,7 @@
-"""Authorize saved Stripe payment methods off-session (docs.stripe.com/payments/save-and-reuse)."""
+"""Authorize a Stripe payment with a customer's saved card while the customer is not present.
+
+See docs.stripe.com/payments/save-and-reuse.
+"""
 
 from collections.abc import Callable
 from datetime import datetime, timedelta

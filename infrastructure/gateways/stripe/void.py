@@ -34,7 +34,9 @@ def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
         intent = client.find(path, Intent, WITH_CHARGE)
     response = outcome(require_success(intent))
     if response is None:
-        raise Transient(f"{request.authorization} cannot be voided now")
+        raise Transient(
+            f"Stripe has not released the authorization {request.authorization}, so the void must be retried"
+        )
     return response
 
 

@@ -1,8 +1,7 @@
-"""Applies a batch of events to a projection, stopping at the first event that fails.
+"""Applies a batch of events to a projection, stopping at the first event that cannot be applied.
 
-A failed batch is rolled back to its savepoint and bisected to find the failing event. Earlier events stay applied. An
-event that is undecodable, or that the projection or table rejects, stops this projection. Transient errors (lost
-connection, timeout, deadlock) are raised so that the transaction is retried.
+If the batch fails, this module rolls it back and retries each half until it finds the failing event. The events before
+that one stay applied. A temporary error, such as a lost connection, is raised instead, so that the caller can retry.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The `attention` read model: unresolved order problems that an operator must review."""
+"""Maintains the read model that lists unresolved order problems for an operator to review."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ _NO_META = Meta(command_id="")
 
 
 class Attention(Projection):
-    """Replaces the items of each watched order that a batch changes."""
+    """Recomputes the problems of each changed order that has ever had an unusual event (the `watched` table)."""
 
     name = "attention"
     built_in = True

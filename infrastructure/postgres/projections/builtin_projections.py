@@ -1,6 +1,6 @@
-"""The list of built-in projections, and the definitions of `order_summary` and `stock_levels`.
+"""Lists the built-in projections, and defines those for order summaries and stock levels.
 
-Each batch takes one query to load the affected rows, a pure projection function, and one COPY to save the changes.
+For each batch of events, these two projections load the affected rows, update them in memory and save them in bulk.
 """
 
 from collections import Counter
@@ -150,6 +150,6 @@ def require_known(names: Iterable[str], known: Collection[str]) -> None:
     for name in names:
         if name not in known:
             raise Misconfigured(
-                f"There is no projection {name!r}; there are {', '.join(known)}. "
+                f"There is no projection {name!r}; the available projections are {', '.join(known)}. "
                 "Register your own in the `projections` setting."
             )

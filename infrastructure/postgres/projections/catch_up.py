@@ -1,7 +1,7 @@
-"""Applies the next batch of events to the read model partitions that this process owns.
+"""Applies the next batch of events to a read model.
 
-One read of the event log serves all partitions that have reached the same event. The process updates lagging partitions
-first, and only until they reach the others, so that all partitions can share later reads.
+A read model can be split into partitions that advance through the event log independently. This module first advances
+the partitions that are behind. Once they have caught up, one read of the event log serves all partitions.
 """
 
 from collections.abc import Iterable, Mapping, MutableMapping

@@ -1,7 +1,7 @@
-"""Checkpoints: the last event position applied to each partition of each read model.
+"""Stores checkpoints, which record how far each read model has processed the event log.
 
-An unpartitioned read model has one checkpoint, named after the model. A checkpoint is locked until commit and updated
-in the same transaction as the model's rows. See 0009_partitions.sql for repartitioning.
+A read model that is split into partitions has one checkpoint per partition. A checkpoint is locked and updated in the
+same transaction as the read model's rows.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,7 +15,11 @@ _SQL = load("projections")
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """The progress of one partition. During repartitioning it must not advance past `barrier`."""
+    """The progress of one partition. The only checkpoint of an unpartitioned read model has the model's name.
+
+    While the number of partitions is changing, no partition may advance past the event position `barrier`. See
+    `migrations/0009_partitions.sql`.
+    """
 
     name: str
     position: int
@@ -79,7 +83,7 @@ def stop(connection: Connection, name: str, at: int, reason: str, traceback: str
     )
 
 
-def want_partitions(connection: Connection, model: str, partitions: int) -> bool:
+def request_partitions(connection: Connection, model: str, partitions: int) -> bool:
     """Request a partition count. Return False if the partitions must first reach the same position."""
     return connection.execute(_SQL["want_partitions"], {"name": model, "partitions": partitions}).fetchone() == (True,)
 

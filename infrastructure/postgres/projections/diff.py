@@ -1,7 +1,7 @@
-"""Compares a projection's rebuilt tables with the tables in use, at the same event position.
+"""Compares a projection's rebuilt tables with the tables in use, to show what a switch to the rebuilt ones changes.
 
-The rebuilt tables catch up and are compared within one database snapshot, so the tables in use can keep receiving
-updates.
+The comparison first brings the rebuilt tables up to the same event as the tables in use. It runs in a database
+snapshot, so it does not block updates.
 """
 
 from dataclasses import dataclass
@@ -57,7 +57,8 @@ def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
             old, new = versions.live(connection, model), versions.of_code(model)
             if min(positions) < build.position:
                 raise CommandRefused(
-                    f"cannot compare yet: the live tables are at position {min(positions)} and the rebuilt tables "
+                    f"cannot compare yet: the live tables are at event position {min(positions)} and the rebuilt "
+                    "tables "
                     f"are at {build.position}; let a projector with version {old.version} of {model.name} catch up, "
                     "then retry"
                 )

@@ -77,9 +77,9 @@ class EventPageReader:
             query, end = _SQL["page_of_types"], min(up_to, after + _MAX_SCAN)
             arguments |= {"types": self._only_types, "up_to": end}
         rows = connection.cursor().stream(query, arguments, binary=True, size=_CHUNK_SIZE)
-        facts, count, last = self._decode_rows(rows)
+        envelopes, count, last = self._decode_rows(rows)
         full = count == self._size
-        return Page(facts, last if full else end, full or end < up_to)
+        return Page(envelopes, last if full else end, full or end < up_to)
 
     def _decode_rows(self, rows: Iterable[tuple[Any, ...]]) -> tuple[list[EventEnvelope], int, int]:
         count = position = 0

@@ -1,4 +1,4 @@
-"""Creates the tables of new custom projections, and drops those of removed ones."""
+"""Creates the tables of a newly registered user-defined projection, and drops the tables of a removed one."""
 
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, Misconfigured

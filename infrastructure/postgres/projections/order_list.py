@@ -1,7 +1,7 @@
 """Builds the SQL for filtered order lists, choosing an index for each combination of filters.
 
-PostgreSQL's query planner can choose a slow index, because it does not know that all orders with a given status may be
-old. This module therefore picks the index of the most selective filter itself. See `queries/order_list.sql`.
+PostgreSQL's query planner may scan the orders from newest to oldest, which is slow if only old orders match. This
+module therefore picks the index of the most selective filter itself. See `queries/order_list.sql`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -39,7 +39,7 @@ def partition(dsn: str, partitions: int, names: Iterable[str | Projection] | Non
     model_names = [model.name for model in models]
     with translate_errors(), connect(dsn, application="orderwright partitions") as connection:
         results = [
-            Partitioning(name=n, partitions=partitions, done=checkpoints.want_partitions(connection, n, partitions))
+            Partitioning(name=n, partitions=partitions, done=checkpoints.request_partitions(connection, n, partitions))
             for n in model_names
         ]
         AppendNotifier().notify(connection)

@@ -186,5 +186,5 @@ class PostgresProjector:
     def _observe(self, connection: Connection) -> tuple[int, int]:
         """Return the low-water mark and the head position."""
         head: Any = connection.execute(_EVENTS["head"]).fetchone()
-        holders = {row[0] for row in connection.execute(_EVENTS["appenders"])}
-        return self._mark.observe(head[0], holders), head[0]
+        appenders = {row[0] for row in connection.execute(_EVENTS["appenders"])}
+        return self._mark.observe(head[0], appenders), head[0]

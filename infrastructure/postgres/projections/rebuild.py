@@ -1,8 +1,7 @@
-"""Rebuilds projections from the first event while the live tables keep serving queries.
+"""Rebuilds read models from the first event while their current tables keep serving queries.
 
-The rebuild fills a second set of tables in batches, then switches to them. An interrupted rebuild resumes if the
-projection's code is unchanged, and starts over otherwise. A concurrent rebuild of the same projection is rejected. A
-projection that cannot apply an event keeps its old tables; the others are switched.
+The rebuild fills a second set of tables and then switches to them. An interrupted rebuild resumes where it stopped,
+unless the projection's code has changed.
 """
 
 from collections.abc import Iterable
@@ -52,7 +51,11 @@ class Rebuilt:
 class PostgresRebuild:
     """A single-threaded context manager: call `fill` until done, then `switch`. Exiting early keeps the progress.
 
-    With `build_only`, `switch` only reports, and the build stops at the live checkpoint so the two can be compared.
+    A projection that cannot apply an event keeps its old tables, while the others are switched. A concurrent rebuild of
+    the same projection is rejected.
+
+    With `build_only`, `switch` reports the result but replaces nothing. The rebuilt tables then stop at the same event
+    as the live tables, so that the two can be compared.
     """
 
     def __init__(
@@ -122,8 +125,8 @@ class PostgresRebuild:
 
     def _observe(self) -> int:
         head: Any = self._connection.execute(_EVENTS["head"]).fetchone()
-        holders = {row[0] for row in self._connection.execute(_EVENTS["appenders"])}
-        return self._mark.observe(head[0], holders)
+        appenders = {row[0] for row in self._connection.execute(_EVENTS["appenders"])}
+        return self._mark.observe(head[0], appenders)
 
     def _finish(self, build: ShadowTables) -> Rebuilt:
         connection, model = self._connection, build.model
@@ -153,8 +156,8 @@ def open_build(connection: Connection, model: Projection, resume: Resume) -> Sha
         (build.position,) = stored.positions
         return build
     if resume == "required":
-        problem = f"was built by different code (version {stored.version})" if stored else "has no new build"
-        raise CommandRefused(f"{name} {problem}: run `orderwright replay {name} --no-switch`")
+        problem = f"was built by different code (version {stored.version})" if stored else "has no rebuilt tables"
+        raise CommandRefused(f"the read model {name} {problem}: run `orderwright replay {name} --no-switch`")
     if not model.built_in:
         require_free_names(connection, model)
         live = versions.live(connection, model)

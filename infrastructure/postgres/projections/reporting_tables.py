@@ -50,14 +50,23 @@ class Overview(Projection):
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         """Update the counts last: other partitions update the same rows and block until this commit."""
-        if skus := {(line.sku, f.position) for f in events if f.kind is OrderPlaced for line in f.event.lines}:
+        if skus := {
+            (line.sku, envelope.position)
+            for envelope in events
+            if envelope.kind is OrderPlaced
+            for line in envelope.event.lines
+        }:
             store.insert(self.skus, sorted(skus))
-        if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in events if (actor := _actor(f))]:
+        if decisions := [
+            (envelope.position, envelope.at, actor, envelope.stream, envelope.kind.__name__)
+            for envelope in events
+            if (actor := _actor(envelope))
+        ]:
             store.insert(self.decisions, decisions)
         statuses = {
-            (f.subject, f.event.number): (status.value, f.position)
-            for f in events
-            if f.category == "returns" and (status := status_after(f.event))
+            (envelope.subject, envelope.event.number): (status.value, envelope.position)
+            for envelope in events
+            if envelope.category == "returns" and (status := status_after(envelope.event))
         }
         if statuses:
             store.upsert(self.returns, [key + row for key, row in statuses.items()])

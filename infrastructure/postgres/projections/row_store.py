@@ -1,6 +1,6 @@
-"""Bulk reads and writes of projection rows. Writes use binary COPY; upserts go through a temporary staging table.
+"""Reads and writes the rows of read models in bulk.
 
-With 27 columns this takes 2 µs of client time per row, a third of the cost of arrays and `unnest`.
+Writes use PostgreSQL's binary COPY command. COPY cannot update rows, so updates go through a temporary table.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -25,7 +25,10 @@ _DELETE = "DELETE FROM {table} AS t USING unnest({arrays}) AS k({key}) WHERE {sa
 
 
 class PostgresRowStore:
-    """Accesses tables by unqualified name, inside the caller's transaction."""
+    """Accesses tables by unqualified name, inside the caller's transaction.
+
+    COPY takes 2 µs of client time for a row of 27 columns. Passing arrays to `unnest` takes three times as long.
+    """
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection

@@ -1,4 +1,4 @@
-"""Database connections for the projector, rebuilds and verification."""
+"""Opens the database connections that are used to update, rebuild and verify read models."""
 
 import gc
 from collections.abc import Iterator
@@ -27,7 +27,8 @@ def connect(dsn: str, *, application: str, statement_timeout: str = "30s", **ses
 def connect_dedicated(dsn: str, *, application: str) -> Connection:
     """Open a dedicated session for long-running work. Raises `Misconfigured` behind a pooler.
 
-    A frozen process loses the session and all its locks, so the work needs no other fencing.
+    If the process freezes, the server ends its session and releases its locks. The process then cannot write any more,
+    so it needs no fencing token.
     """
     connection = connect(dsn, application=application, statement_timeout="10min", idle_session_timeout=IDLE_TIMEOUT)
     if database.is_pooled(connection):

@@ -1,4 +1,7 @@
-"""Records which version of a projection's code wrote its current tables, its rebuilt tables and its previous tables."""
+"""Records which version of a projection's code wrote each set of its tables.
+
+A projection has up to three sets: the tables in use, those being rebuilt, and the previous ones, kept for a rollback.
+"""
 
 import sys
 from dataclasses import asdict, dataclass, replace

@@ -14,7 +14,7 @@ ORDER BY e.position
 -- name: clear
 DELETE FROM attention_items_v1 WHERE order_id = ANY (%(orders)b::text[])
 
--- A discarded run blocks its open order, except for an email or a refund, which is listed as money owed.
+-- A discarded job blocks its open order, except for an email or a refund, which is listed as money owed.
 -- name: job_items
 SELECT 'dead_letter' AS kind, d.order_id, 'dead-letter-' || d.id AS key, d.died_at AS since,
     'dead letter of ' || d.step AS tag, d.id AS dead_letter

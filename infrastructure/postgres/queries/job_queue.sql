@@ -1,11 +1,11 @@
--- The job queue: claims, wake-ups, orphaned runs and lease owners.
+-- The job queue: claims, wake-ups, orphaned jobs and lease owners.
 
 -- name: claim
 SELECT c.order_id, c.step, c.part, c.ordinal, c.attempts, c.epoch, c.crashes, c.failing_since, c.at
 FROM claim_runs(%(orders)b::text[], %(steps)b::text[], %(holder)s) AS c
 
 -- name: claim_due
--- `ahead` bounds the index scan: it is the furthest in the future that a due run's next wake-up can be.
+-- `ahead` bounds the index scan: it is the furthest in the future that a due job's next wake-up can be.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
@@ -23,7 +23,7 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], clock_timestamp()
 
 -- name: wake
--- Compares with the statement time, which the index can use, so runs scheduled for later are not scanned.
+-- Compares with the statement time, which the index can use, so jobs scheduled for later are not scanned.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
@@ -40,7 +40,7 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.step, r.order_id
 
 -- name: wake_portion
--- For a relay with no partitions, the index scan covers only long-overdue runs.
+-- For a relay with no partitions, the index scan covers only long-overdue jobs.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
@@ -61,7 +61,7 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.step, r.order_id
 
 -- name: seconds_until_due
--- Returns zero while a run is in progress, because its owner could die.
+-- Returns zero while a job is in progress, because its owner could die.
 SELECT CASE WHEN EXISTS (SELECT FROM step_runs r WHERE r.state = 'running') THEN 0 ELSE coalesce((
     SELECT extract(epoch FROM least(r.wake_at, clock_timestamp() + interval '1 hour') - clock_timestamp())
     FROM step_runs r
@@ -135,7 +135,7 @@ WHERE h.expires_at <= clock_timestamp()
             AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())))
 
 -- name: requeue_orphans
--- A short random delay keeps the runs of a crashed batch from being batched together again.
+-- A short random delay keeps the jobs of a crashed batch from being batched together again.
 WITH lost AS (
     SELECT r.order_id, r.step, r.part, r.ordinal,
         clock_timestamp() + make_interval(secs => random() * 0.25 * least(r.crashes + 1, 8)) AS due
@@ -183,7 +183,7 @@ SET state = 'ready', attempts = r.attempts - 1, holder = NULL, epoch = NULL, due
 WHERE r.holder = %(holder)s AND r.state = 'running'
 
 -- name: release_untracked
-UPDATE step_runs r -- these runs never started, so restore the attempt that the claim counted
+UPDATE step_runs r -- these jobs never started, so restore the attempt that the claim counted
 SET state = 'ready', attempts = attempts - 1, holder = NULL, epoch = NULL, due_at = clock_timestamp(),
     wake_at = clock_timestamp()
 WHERE r.holder = %(holder)s AND r.state = 'running'

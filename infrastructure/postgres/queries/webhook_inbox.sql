@@ -1,4 +1,4 @@
--- The inbox for incoming webhooks (table `hints`), and the runs that wait for them.
+-- The inbox for incoming webhooks (table `hints`), and the jobs that wait for them.
 
 -- name: add
 INSERT INTO hints (service, id, kind, about, payment, order_id, captured, closed)
@@ -45,7 +45,7 @@ UPDATE provider_event_cursor c
 SET newest_event_at = greatest(c.newest_event_at, %(position)s), succeeded_at = clock_timestamp()
 
 -- name: expedite
--- Only runs that got a pending response. An untried run has its own schedule, and a failed one would use up attempts.
+-- Only jobs that got a pending response. An untried job has its own schedule, and a failed one would use up attempts.
 UPDATE step_runs r
 SET due_at = clock_timestamp(), wake_at = clock_timestamp()
 WHERE r.order_id = %(order)s AND r.step = ANY (%(steps)b::text[]) AND r.part = coalesce(%(part)s, r.part)

@@ -1,4 +1,4 @@
-"""Fake Stripe PaymentIntents: create, confirm, capture (including multicapture) and cancel."""
+"""Create, confirm, capture and cancel payments (PaymentIntents) in the fake Stripe server."""
 
 from orderwright.infrastructure.simulator.stripe import disputes
 from orderwright.infrastructure.simulator.stripe.cards import Card

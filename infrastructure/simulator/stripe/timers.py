@@ -1,4 +1,4 @@
-"""Apply time-based changes (expiry and settlement) to the fake Stripe objects before each request."""
+"""Expire authorizations and checkouts, and complete pending payments and refunds, as the fake Stripe clock advances."""
 
 from orderwright.infrastructure.simulator.stripe import checkout, intents, refunds
 from orderwright.infrastructure.simulator.stripe.settings import Behavior

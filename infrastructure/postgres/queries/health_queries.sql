@@ -86,7 +86,7 @@ SELECT m.name FROM orderwright_migrations m WHERE m.version = 0
 SELECT DISTINCT h.name FROM holders h WHERE h.migration < %(newest)s AND h.expires_at > clock_timestamp()
 ORDER BY h.name
 
--- Finds open orders by stage, or in the events if they are not yet projected. A dead run counts until discarded.
+-- Finds open orders by stage, or in the events if they are not yet projected. A dead job counts until discarded.
 -- name: orders_without_jobs
 WITH placed AS (
     SELECT s.order_id
