@@ -53,6 +53,8 @@ def shipping_address(parts: Mapping[str, str]) -> dict[str, str]:
             address[required] = address.pop(substitute)
     if "city" not in address and country in _CITY_STATES:
         address["city"] = _CITY_STATES[country]
+    if country == "JP" and address.get("city", "--") == "--" and "region" in address:
+        address["city"] = address["region"]  # Amazon Japan puts the municipality in the street line
     if "postal_code" in address:
         address["postal_code"] = _postal_code(address["postal_code"], country)
     return address

@@ -39,6 +39,7 @@ class ExportedAmounts:
     """An order's amounts in minor units. None means that the export does not say.
 
     `tax` covers the lines, shipping and fees. `subtotal` is the price of the lines after all discounts.
+    `rounding_step` is the number of minor units to which the shop rounds.
     """
 
     currency: str
@@ -51,6 +52,7 @@ class ExportedAmounts:
     discount: int = 0
     subtotal: int | None = None
     total: int | None = None
+    rounding_step: int = 1
 
 
 def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
@@ -65,7 +67,7 @@ def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
     ]
     total = candidates[0][0] if amounts.total is None else amounts.total
     expected, discount, shipping, added = min(candidates, key=lambda candidate: abs(candidate[0] - total))
-    if abs(total - expected) > len(lines) + bool(shipping):
+    if abs(total - expected) > (len(lines) + bool(shipping)) * amounts.rounding_step:
         raise _mismatch("total", total, expected, amounts.currency)
     if added:
         for line in lines:

@@ -21,7 +21,7 @@ class ValidOrder(NamedTuple):
 
 
 class ConvertedBatch:
-    """The valid orders, the skipped orders, and the rejections of orders whose amounts do not add up."""
+    """The valid orders, the skipped orders, and the IDs of orders that do not add up or are otherwise invalid."""
 
     def __init__(self, file: OrderFile, records: Sequence[NumberedLine], rejects: Writer | None) -> None:
         self._file, self._rejects = file, rejects
@@ -29,6 +29,7 @@ class ConvertedBatch:
         self.valid: list[ValidOrder] = []
         self.skipped: list[tuple[NumberedLine, ShopOrder]] = []
         self.mismatched: dict[str, str] = {}
+        self.invalid: list[str] = []
         for record in records:
             try:
                 self._convert(record)
@@ -36,6 +37,8 @@ class ConvertedBatch:
                 self.reject(record, refusal.order_id, refusal.errors)
                 if refusal.order_id and isinstance(refusal.__cause__, TotalMismatch):
                     self.mismatched[refusal.order_id] = refusal.reason
+                elif refusal.order_id:
+                    self.invalid.append(refusal.order_id)
 
     def reject(
         self, record: NumberedLine, order_id: str | None, errors: tuple[FieldError, ...], *, is_known: bool = False

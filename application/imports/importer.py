@@ -20,8 +20,12 @@ from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.process.events import ShopChange
 
-_OTHER_SHOP = FieldError(field="order_id", reason="belongs to another shop's order; give each shop its own --id-prefix")
+_OTHER_SHOP = FieldError(
+    field="order_id", reason="belongs to another shop's order; import this shop with an --id-prefix"
+)
 _OTHER_TOTAL = FieldError(field="total", reason="differs from the total of the order that was imported earlier")
+_WITHOUT_PREFIX = FieldError(field="order_id", reason="was already imported without the prefix, and would ship twice")
+_STILL_ACTIVE = "its earlier import is still active; to stop it, use `orderwright orders hold`"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,7 +66,7 @@ class Importer:
 
     def _store(self, batch: ConvertedBatch) -> list[Outcome]:
         unknown = self._flag_unsubmitted(batch)  # first, so that cancellations are flagged even if intake is closed
-        outcomes = list(self.intake.accept([order.submission for order in batch.valid])) if batch.valid else []
+        outcomes = self._accept(batch.valid)
         imported, _ = self._load(o.order_id for o in outcomes if o.order_id and not isinstance(o, Accepted))
         for index, order in enumerate(batch.valid):
             if placed := imported.get(order.converted.order_id):
@@ -71,9 +75,32 @@ class Importer:
             batch.report_remainder(record, skipped)
         return outcomes
 
+    def _accept(self, orders: Sequence[ValidOrder]) -> list[Outcome]:
+        repeated = self._imported_without_prefix(orders) if self.file.id_prefix else set()
+        new = [order.submission for order in orders if order.converted.order_id not in repeated]
+        outcomes = iter(self.intake.accept(new) if new else ())
+        return [
+            Refused(order_id=order_id, errors=(_WITHOUT_PREFIX,)) if order_id in repeated else next(outcomes)
+            for order_id in (order.converted.order_id for order in orders)
+        ]
+
+    def _imported_without_prefix(self, orders: Sequence[ValidOrder]) -> set[str]:
+        """Return the IDs of orders stored under their bare number. Users add a prefix after some numbers collide."""
+        by_number = {order.converted.order_id.removeprefix(self.file.id_prefix): order for order in orders}
+        imported, _ = self._load(by_number)
+        return {
+            converted.order_id
+            for number, (_, converted, submission) in by_number.items()
+            if (placed := imported.get(number))
+            and not _is_from_other_shop(converted, placed)
+            and (placed.ordered_at, placed.total.amount) == (submission.ordered_at, submission.total)
+        }
+
     def _flag_unsubmitted(self, batch: ConvertedBatch) -> list[tuple[NumberedLine, ShopOrder]]:
         """Flag imported orders that are now skipped or do not add up. Return the other skipped orders."""
-        imported, closed = self._load([*(order.order_id for _, order in batch.skipped), *batch.mismatched])
+        imported, closed = self._load(
+            [*(order.order_id for _, order in batch.skipped), *batch.mismatched, *batch.invalid]
+        )
         unknown = []
         for record, order in batch.skipped:
             placed = imported.get(order.order_id)
@@ -81,6 +108,11 @@ class Importer:
                 unknown.append((record, order))
             elif order.change and (order.order_id not in closed or order.change is ShopChange.CANCELLED):
                 self._flag(FlagShopChange(order.order_id, change=order.change), batch.tally)
+            elif order.order_id not in closed:
+                batch.tally.warn(f"the order is now skipped because of its status, but {_STILL_ACTIVE}", order.order_id)
+        # These orders are not held, because a forgotten option would hold every order.
+        for order_id in sorted((imported.keys() - closed).intersection(batch.invalid)):
+            batch.tally.warn(f"this version of the order was rejected, but {_STILL_ACTIVE}", order_id)
         for order_id, reason in batch.mismatched.items():
             if order_id in imported:
                 self._flag(FlagShopChange(order_id, change=ShopChange.EDITED, revision=reason), batch.tally)

@@ -35,6 +35,7 @@ class JsonFile(OrderFile):
         self, path: Path, shop: str, encoding: str | None, options: ImportOptions, groups: RecordGroups
     ) -> None:
         name, self._reader = READERS[shop]
+        self.id_prefix = options.id_prefix
         self.description = f"{name} orders (JSON)"
         self._options, self._groups = options, groups
         with path.open("rb") as file:

@@ -19,6 +19,7 @@ from orderwright.application.support.xlsx_reader import SIGNATURES, XlsxLines
 from orderwright.domain.errors import CommandRefused
 
 _HEADERS = {"shopify": {"name", "financialstatus", "lineitemquantity"}, "amazon": {"orderitemid", "quantitypurchased"}}
+_OTHER_AMAZON_HEADERS = {"amazon-order-id", "quantity-to-ship"}
 
 
 class UnknownTableError(CommandRefused):
@@ -59,6 +60,12 @@ def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
     if shop in _HEADERS:
         return builtin_mapping(shop)
     rows = header_candidates(text)
+    if any(not _OTHER_AMAZON_HEADERS.isdisjoint(row) and "ship-service-level" in row for row in rows):
+        raise CommandRefused(
+            "is an Amazon report that lacks prices or addresses, or lists orders that Amazon ships; "
+            "download the New Orders report instead, or pass --mapping",
+            field=str(text.path),
+        )
     for name, headers in _HEADERS.items():
         if any(headers <= set(map(normalize_header, row)) for row in rows):
             return builtin_mapping(name)

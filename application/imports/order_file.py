@@ -19,6 +19,7 @@ class OrderFile(ABC):
     """One process reads `records`. Forked processes may call the other methods."""
 
     description: str
+    id_prefix = ""
     warnings: tuple[str, ...] = ()
 
     @abstractmethod

@@ -7,6 +7,8 @@ from orderwright.application.imports.amounts import ExportedAmounts, ExportedLin
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.shop_order import Details, ExportedOrder, SkipReason, as_label
 from orderwright.application.imports.values import parse_currency
+from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.errors import CommandRefused
 
 _STATUSES = {
     "processing": set(),
@@ -53,6 +55,10 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         order.require("total", "line_items")
         currency = parse_currency(order.text("currency"))
+        # Gift card plugins subtract the redeemed amount from the total.
+        gift_cards = order.children("gift_cards") + order.children("pw_gift_cards_redeemed")
+        # The API rounds every amount to the number of decimals that the shop displays.
+        without_decimals = isinstance(order.values["total"], str) and order.text("total").isdecimal()
         return ExportedAmounts(
             currency=currency,
             lines=[_line(item, currency) for item in order.children("line_items")],
@@ -65,11 +71,17 @@ class WooCommerceOrder(ExportedOrder):
             shipping_tax=order.amount("shipping_tax", currency),
             tax=order.amount("total_tax", currency) - self._negative_fee_tax(currency),
             tax_included=False,
-            total=order.amount("total", currency),
+            total=order.amount("total", currency) + sum(card.amount("amount", currency) for card in gift_cards),
+            rounding_step=10 ** EXPONENTS[currency] if without_decimals else 1,
         )
 
     def details(self) -> Details:
         order = self._order
+        if order.text("parent_id") not in {"", "0"}:
+            raise CommandRefused(
+                "is set, so this order may repeat its parent order's items; to ship it anyway, set parent_id to 0",
+                field="parent_id",
+            )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")
         return Details(
             shop="WooCommerce",

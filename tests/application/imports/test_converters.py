@@ -106,6 +106,35 @@ def test_a_negative_woocommerce_fee_is_a_discount():
     assert from_woocommerce(order, sku_from_name=True).order["discount"] == 430
 
 
+@pytest.mark.parametrize("key", ["gift_cards", "pw_gift_cards_redeemed"])
+def test_redeemed_woocommerce_gift_cards_count_toward_the_total(key):
+    order = woocommerce_order(total="5.35", **{key: [{"amount": 20}, {"amount": "4"}]})
+    assert from_woocommerce(order, sku_from_name=True).order["settled"] == [{"by": "WooCommerce", "amount": 2935}]
+
+
+def test_a_woocommerce_shop_without_decimals_rounds_to_whole_units():
+    line = {"sku": "A", "quantity": 1, "total": "79", "total_tax": "20"}
+    order = woocommerce_order(currency="SEK", line_items=[line] * 3, shipping_total="0", total_tax="60", total="298")
+    assert from_woocommerce(order).order["fees"] == [{"name": "Rounding", "amount": 100}]
+    with pytest.raises(Refusal, match="difference"):
+        from_woocommerce(order | {"total": "298.00"})
+
+
+def test_a_woocommerce_suborder_is_rejected():
+    with pytest.raises(Refusal, match="parent_id"):
+        from_woocommerce(woocommerce_order(parent_id=726), sku_from_name=True)
+
+
+def test_an_amazon_report_may_have_item_names_and_no_tax_columns():
+    row = {k.replace("product-", "item-"): v for k, v in sample_rows("amazon.txt")[0].items() if "tax" not in k}
+    assert from_amazon([row | {"currency": "GBP"}]).order["lines"][0]["name"] == row["item-name"]
+
+
+@pytest.mark.parametrize("city", ["", "--"])
+def test_a_japanese_address_without_a_city_uses_the_prefecture(city):
+    assert shipping_address({"city": city, "region": "東京都", "country": "JP"})["city"] == "東京都"
+
+
 def test_including_unpaid_orders_does_not_include_failed_checkouts():
     cash, options = woocommerce_order(payment_method="cod"), {"sku_from_name": True, "include_unpaid": True}
     assert from_woocommerce(cash).skipped == "unpaid"
@@ -113,7 +142,7 @@ def test_including_unpaid_orders_does_not_include_failed_checkouts():
     assert from_woocommerce(woocommerce_order(status="failed"), **options).order is None
 
 
-@pytest.mark.parametrize(("currency", "total"), [("USD", 328 + 30 - 29), ("EUR", 328 - 29)])
+@pytest.mark.parametrize(("currency", "total"), [("USD", 328 + 30 - 29), ("MXN", 328 + 30 - 29), ("EUR", 328 - 29)])
 def test_amazon_tax_depends_on_the_currency_and_repeated_rows_count_once(currency, total):
     changes = {"currency": currency, "item-tax": "0.10", "shipping-tax": "0.20", "item-promotion-discount": "-0.29"}
     assert from_amazon([sample_rows("amazon.txt")[0] | changes] * 2).order["total"] == total

@@ -147,6 +147,12 @@ def test_a_truncated_file_never_gives_part_of_an_order(path):
         read(path)
 
 
+@pytest.mark.parametrize("column", ["amazon-order-id", "quantity-to-ship"])
+def test_another_amazon_report_names_the_right_one(path, column):
+    with pytest.raises(CommandRefused, match="New Orders"):
+        read(write_rows(path, [{column: "1", "sku": "A", "ship-service-level": "Standard"}], delimiter="\t"))
+
+
 def test_amazon_does_not_escape_quotes(path):
     path.write_bytes((SAMPLES / "amazon.txt").read_bytes().replace(b"item one", b'"Dawn" poster, 12"'))
     assert read(path).first_orders[0]["lines"][0]["name"] == '"Dawn" poster, 12"'

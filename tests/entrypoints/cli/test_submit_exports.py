@@ -85,6 +85,19 @@ def test_another_shops_order_needs_a_prefix(submit):
     assert submit(shopify_order(id=77), "--id-prefix b-") == {"accepted": 1}
 
 
+def test_adding_a_prefix_does_not_import_an_order_again(submit):
+    submit(shopify_rows())
+    new = [row | {"Name": "#1052"} for row in shopify_rows({"Id": "78"})]
+    assert submit(shopify_rows() + new, "--id-prefix b-", code=4) == {"refused": 1, "accepted": 1}
+
+
+def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, submit, tmp_path):
+    submit(shopify_rows())
+    for changes, code in (({"Lineitem sku": ""}, 1), ({"Financial Status": "disputed"}, 0)):
+        path = write_rows(tmp_path / "later", shopify_rows(changes))
+        assert "earlier import is still active" in operator.run(f"submit {path}", code).stderr
+
+
 def test_the_rejects_file_can_be_submitted(operator, submit, tmp_path):
     rejects = tmp_path / "rejects"
     submit(shopify_rows({"Lineitem sku": "", "Lineitem name": "=1+1"}), f"--rejects {rejects}", code=1)
