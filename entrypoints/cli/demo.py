@@ -139,7 +139,8 @@ def _print_summary(summary: "Summary") -> None:
     rows += [(*statuses, str(count)) for statuses, count in sorted(summary.axes.items(), key=lambda item: -item[1])]
     for order, payment, fulfillment, count in rows:
         print(f"{order:21}{payment:19}{fulfillment:14}{count:>7}")
-    print(f"\n{'MONEY':21}{'event store':>18}{'gateway':>18}")
+    if any(summary.ours.values()):  # imported orders were paid in the shop
+        print(f"\n{'MONEY':21}{'event store':>18}{'gateway':>18}")
     for kind, sums in summary.ours.items():
         for currency, amount in sums.items():
             external = summary.theirs.get(kind, {}).get(currency, 0)

@@ -29,8 +29,8 @@ class ProgressSnapshot:
         """Format the snapshot as one line."""
         stages = ", ".join(f"{count} {stage}" for stage, count in self.stages.items() if count) or "nothing yet"
         rate = self.ended / max(self.seconds, 0.001)
-        money = f"USD {self.captured / 100:,.2f} captured"
-        return f"{self.seconds:5.1f} s  {self.ended}/{self.orders} finished ({rate:.0f}/s)  {money}  {stages}"
+        money = f"USD {self.captured / 100:,.2f} captured  " if self.captured else ""
+        return f"{self.seconds:5.1f} s  {self.ended}/{self.orders} finished ({rate:.0f}/s)  {money}{stages}"
 
 
 class Display(AbstractContextManager["Display"], Protocol):
@@ -107,6 +107,7 @@ def _render(snapshot: ProgressSnapshot) -> "RenderableType":
     rate = snapshot.ended / max(snapshot.seconds, 0.001)
     table.add_row("", "", "")
     table.add_row("finished", f"{snapshot.ended}/{snapshot.orders}", f"{rate:.0f} orders/s, {snapshot.seconds:.0f} s")
-    table.add_row("captured", "USD", f"{snapshot.captured / 100:,.2f}")
+    if snapshot.captured:
+        table.add_row("captured", "USD", f"{snapshot.captured / 100:,.2f}")
     table.add_row("processes", str(snapshot.processes), "")
     return table

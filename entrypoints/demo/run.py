@@ -3,6 +3,7 @@
 import os
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
@@ -176,7 +177,9 @@ class DemoRun:
         if self._failure:
             raise Unavailable(self._failure)
         totals = runtime.queries.orders.totals()
-        status_counts = {(total.outcome or "open", total.payment, total.fulfillment): total.orders for total in totals}
+        status_counts = Counter[tuple[str, str, str]]()
+        for total in totals:  # each currency has its own totals
+            status_counts[total.outcome or "open", total.payment, total.fulfillment] += total.orders
         ledger = ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
         return summary.Summary(
             orders=len(self._orders) + users.replacement_orders(),

@@ -81,3 +81,4 @@ def test_demo_processes_a_shop_export(standalone: Program, tmp_path: Path) -> No
     result = standalone.call("demo", "--orders", str(export), "--workers", "1", "--json", "--data-dir", "d")
     assert result.code == 0, result.err
     assert (result.json()["ended"], result.json()["stock"]["shipped"]) == (3, 12)
+    assert sum(row["orders"] for row in result.json()["axes"]) == 3
