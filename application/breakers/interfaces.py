@@ -14,28 +14,31 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 class Gate(Protocol):
     """Hooks that run before and after every call to an external service."""
 
-    def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, job: Run, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
         ...
 
-    def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, job: Run, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of an admitted call."""
         ...
 
 
 class Grants(Protocol):
-    """Limits on how many runs all workers together may claim. Requesting grants may raise `StoreUnavailable`."""
+    """Limits on how many jobs all workers together may claim.
+
+    A grant is permission to claim one job. Requesting grants may raise `StoreUnavailable`.
+    """
 
     def limited(self) -> frozenset[str]:
         """Return the services that require a grant because their breaker is not closed or they are rate limited."""
         ...
 
-    def grant(self, dependency: str, wanted: int, /) -> int:
-        """Return how many runs of a limited service may be claimed now."""
+    def grant(self, dependency: str, requested: int, /) -> int:
+        """Return how many jobs of a limited service may be claimed now."""
         ...
 
     def return_unused(self, dependency: str, count: int, /) -> None:
-        """Return grants for which no run was found."""
+        """Return grants for which no job was found."""
         ...
 
 
@@ -47,7 +50,7 @@ class Breakers(Gate, Grants, Protocol):
         ...
 
     def unhealthy(self) -> frozenset[str]:
-        """Return the services whose breaker is not closed. Their failures do not use up a run's attempts."""
+        """Return the services whose breaker is not closed. Their failures do not use up a job's attempts."""
         ...
 
     def outliers(self) -> frozenset[tuple[str, str]]:
@@ -58,19 +61,19 @@ class Breakers(Gate, Grants, Protocol):
 class AllClosed:
     """Null implementation of `Breakers` whose breakers never open."""
 
-    def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, job: Run, requests: int = 1, /) -> None:
         """Allow every call."""
 
-    def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, job: Run, error: Exception | None, elapsed_s: float, /) -> None:
         """Ignore the result."""
 
     def limited(self) -> frozenset[str]:
         return frozenset()
 
-    def grant(self, dependency: str, wanted: int, /) -> int:
+    def grant(self, dependency: str, requested: int, /) -> int:
         """Grant the full request."""
         del dependency
-        return wanted
+        return requested
 
     def return_unused(self, dependency: str, count: int, /) -> None:
         """Do nothing; grants are not tracked."""

@@ -13,7 +13,7 @@ from orderwright.application.breakers.model import Breaker, Limits, Permit, Stat
 from orderwright.domain.errors import BreakerOpen
 from orderwright.domain.process.jobs import Run
 
-RunId = tuple[object, int]
+JobId = tuple[object, int]
 
 
 class LocalBreakerState:
@@ -33,7 +33,7 @@ class LocalBreakerState:
         self._window = CallWindow(limits, now)
         self._state_observed_at = self._cached_at = now
         self._permits: list[Permit] = []
-        self._probing: dict[RunId, Permit] = {}
+        self._probing: dict[JobId, Permit] = {}
         self._tokens = 0
         self._debt = 0
         self._successes_by_slot: Counter[int] = Counter()
@@ -70,7 +70,7 @@ class LocalBreakerState:
         return self._debt
 
     def add_grants(self, count: int, permits: tuple[Permit, ...]) -> int:
-        """Add grants, one per run. Return how many remain after deducting `debt`."""
+        """Add grants, one per job. Return how many remain after deducting `debt`."""
         with self._lock:
             self._permits += permits
             if self.breaker.state is not State.RECOVERING:
@@ -88,8 +88,8 @@ class LocalBreakerState:
             self._tokens -= tokens
             return permits, tokens
 
-    def admit(self, run: Run, requests: int, now: datetime) -> None:
-        """Consume a grant for the run. Raises `BreakerOpen` if there is none."""
+    def admit(self, job: Run, requests: int, now: datetime) -> None:
+        """Consume a grant for the job. Raises `BreakerOpen` if there is none."""
         with self._lock:
             breaker = self.breaker
             if breaker.state is State.CLOSED:
@@ -97,7 +97,7 @@ class LocalBreakerState:
             if not breaker.is_paused(now):
                 self._permits = [permit for permit in self._permits if permit.expires_at > now]
                 if breaker.state is State.HALF_OPEN and self._permits:
-                    self._probing[run.key, run.epoch] = self._permits.pop(0)
+                    self._probing[job.key, job.epoch] = self._permits.pop(0)
                     return
                 if breaker.state is State.RECOVERING and self._tokens > 0:
                     self._tokens -= 1
@@ -105,15 +105,15 @@ class LocalBreakerState:
                     return
         raise BreakerOpen(breaker.dependency)
 
-    def pop_probe_permit(self, run: Run) -> Permit | None:
-        """Remove and return the permit that the run's call used, if any."""
+    def pop_probe_permit(self, job: Run) -> Permit | None:
+        """Remove and return the permit that the job's call used, if any."""
         if not self._probing:
             return None
         with self._lock:
-            return self._probing.pop((run.key, run.epoch), None)
+            return self._probing.pop((job.key, job.epoch), None)
 
     def record_call(
-        self, run: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int
+        self, job: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int
     ) -> TripReason | None:
         """Add a call to the window, unless it began before the breaker entered its current state."""
         with self._lock:
@@ -121,7 +121,7 @@ class LocalBreakerState:
                 return None
             if not failed and self.breaker.state is State.CLOSED:
                 self._successes_by_slot[slot] += 1
-            return self._window.add(now, order_id=run.key.order_id, failed=failed, slow=slow)
+            return self._window.add(now, order_id=job.key.order_id, failed=failed, slow=slow)
 
     def take_outage_start(self) -> float | None:
         """Return when the current series of failures began, once per series. Called when the service is unreachable."""

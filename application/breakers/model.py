@@ -106,7 +106,7 @@ class Breaker:
     failing: tuple[FailingOrder, ...] = ()
 
     def is_limited(self) -> bool:
-        """Return whether calls need a grant."""
+        """Return whether a worker needs the breaker's permission (a grant) for each call."""
         return self.state is not State.CLOSED
 
     def is_paused(self, now: datetime) -> bool:
@@ -144,7 +144,7 @@ class Breaker:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trip:
-    """A process observed too many failures. `orders` is a sample; `chance` in [0, 1) adds jitter to the first probe."""
+    """A process observed too many failures. `orders` is a sample; `jitter` in [0, 1) adds jitter to the first probe."""
 
     why: str
     failure_rate: float
@@ -198,7 +198,7 @@ class Pause:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BacklogMeasured:
-    """A measurement of how many runs are waiting for the service."""
+    """A measurement of how many jobs are waiting for the service."""
 
     backlog: int
 
@@ -278,7 +278,7 @@ class BreakerStore(Protocol):
         ...
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
-        """Count the due, unclaimed runs of these steps, up to `limit`."""
+        """Count the due, unclaimed jobs of these steps, up to `limit`."""
         ...
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:

@@ -19,7 +19,7 @@ MAX_BACKLOG_COUNT = 100_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BreakerView:
-    """The status of a breaker. `failure_rate` is the rate that opened it; `waiting` counts due, unclaimed runs."""
+    """The status of a breaker. `failure_rate` is the rate that opened it; `waiting` counts due, unclaimed jobs."""
 
     dependency: str
     state: State

@@ -23,13 +23,13 @@ Credit = Callable[[Sequence[Step]], int]
 
 
 class RestoreAttempts(Protocol):
-    """Restore the attempts that runs of these steps have used since the given time. Return the number of runs."""
+    """Restore the attempts that jobs of these steps have used since the given time. Return the number of jobs."""
 
     def __call__(self, steps: Sequence[Step], since: datetime, /) -> int: ...
 
 
 class ExcludeOutageTime(Protocol):
-    """Exclude a period from the retry deadline of runs of these steps. Return the number of runs."""
+    """Exclude a period from the retry deadline of jobs of these steps. Return the number of jobs."""
 
     def __call__(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int: ...
 
@@ -41,7 +41,10 @@ def no_outage_credit(steps: Sequence[Step], since: datetime, ended: datetime | N
 
 
 class OutageCredits:
-    """Queue of pending outage credits. Thread-safe; each credit is applied by one thread."""
+    """Queue of pending credits, which give jobs back the attempts or time that they lost to an outage.
+
+    Thread-safe; each credit is applied by one thread.
+    """
 
     def __init__(
         self, restore_attempts: RestoreAttempts, exclude_outage_time: ExcludeOutageTime, clock: Callable[[], float]
@@ -67,13 +70,13 @@ class OutageCredits:
         while (entry := self._pop_due(now)) is not None:
             _, dependency, credit = entry
             try:
-                runs = credit(steps_calling(dependency, frozenset(Step)))
+                jobs = credit(steps_calling(dependency, frozenset(Step)))
             except StoreUnavailable as error:
                 self._enqueue(entry)
                 log.warning("failed to restore attempts; will retry", dependency=dependency, reason=error.reason)
                 return
-            if runs:
-                log.info("restored retry allowance lost to an outage", dependency=dependency, runs=runs)
+            if jobs:
+                log.info("restored retry allowance lost to an outage", dependency=dependency, runs=jobs)
 
     def _schedule(self, dependency: str, credit: Credit, *times: float) -> None:
         self._enqueue(*((at, dependency, credit) for at in times))

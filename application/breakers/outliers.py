@@ -4,8 +4,8 @@ During an outage, calls to an external service fail for every order. An outlier 
 while calls for other orders succeed. Its failures count toward its own retry limit, and the circuit breaker ignores
 them.
 
-Without this rule, two outliers could keep opening the circuit breaker of a low-traffic shop. Failures during an outage
-do not count toward the retry limit, so workers would retry those orders forever.
+Without this rule, two such orders would look like an outage in a low-traffic shop. They would keep opening the circuit
+breaker and be retried forever, because retries during an outage are unlimited.
 """
 
 from collections.abc import Iterable

@@ -31,17 +31,17 @@ class RateLimiter:
         self._rates: Mapping[str, float] = {}
 
     def set_rates(self, rates: Mapping[str, float]) -> None:
-        """Set the limits, in runs per second by service. Thread-safe."""
+        """Set the limits, in jobs per second by service. Thread-safe."""
         self._rates = rates
 
     def limited(self) -> frozenset[str]:
         """Return the services that are rate limited or whose breaker is not closed."""
         return self._breakers.limited() | self._rates.keys()
 
-    def grant(self, dependency: str, wanted: int, /) -> int:
-        """Return how many runs both the rate limit and the breaker allow now."""
+    def grant(self, dependency: str, requested: int, /) -> int:
+        """Return how many jobs both the rate limit and the breaker allow now."""
         rate = self._rates.get(dependency)
-        allowed = wanted if rate is None else self._buckets.take(dependency, wanted, rate)
+        allowed = requested if rate is None else self._buckets.take(dependency, requested, rate)
         if not allowed or dependency not in self._breakers.limited():
             return allowed
         granted = self._breakers.grant(dependency, allowed)

@@ -114,7 +114,7 @@ class FleetBreakers:
             local.set_limits(limits)
 
     def limited(self) -> frozenset[str]:
-        """Return the services whose runs can only be claimed with a grant."""
+        """Return the services whose jobs can only be claimed with a grant."""
         return self._limited
 
     def unhealthy(self) -> frozenset[str]:
@@ -145,13 +145,13 @@ class FleetBreakers:
             self._refreshed_at, self._urgent = self._clock(), False
             self._refreshing.release()
 
-    def grant(self, dependency: str, wanted: int, /) -> int:
-        """Return how many runs may be claimed now. A denial based on the cached state needs no round trip."""
+    def grant(self, dependency: str, requested: int, /) -> int:
+        """Return how many jobs may be claimed now. A denial based on the cached state needs no round trip."""
         local = self._local_states.get(dependency)
         if local is None:
-            return wanted
+            return requested
         with local.update_lock:
-            outputs = self._apply_shared(local, RequestGrants(wanted=wanted + local.debt, holder=self._process))
+            outputs = self._apply_shared(local, RequestGrants(wanted=requested + local.debt, holder=self._process))
             granted = [output for output in outputs if isinstance(output, Granted)]
             return sum(local.add_grants(grant.count, grant.permits) for grant in granted)
 
@@ -165,24 +165,24 @@ class FleetBreakers:
             with local.update_lock:
                 self._apply_shared(local, ReturnGrants(permits=permits, tokens=tokens))
 
-    def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, job: Run, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless the call is allowed."""
         if dependency in self._limited:
-            self._local_states[dependency].admit(run, requests, self._now())
+            self._local_states[dependency].admit(job, requests, self._now())
 
-    def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, job: Run, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of a call. Errors are only logged, so that the call's response is never lost."""
         local = self._local_states.get(dependency)
         if local is None or isinstance(error, BreakerOpen):
             return
         try:
-            self._report(local, run, error, elapsed_s)
+            self._report(local, job, error, elapsed_s)
         except Exception:
             log.exception("failed to record a call in the circuit breaker", dependency=dependency)
 
-    def _report(self, local: LocalBreakerState, run: Run, error: Exception | None, elapsed_s: float) -> None:
+    def _report(self, local: LocalBreakerState, job: Run, error: Exception | None, elapsed_s: float) -> None:
         """Update the breaker, offloading store access so that it does not block other greenlets on this thread."""
-        probe = local.pop_probe_permit(run)
+        probe = local.pop_probe_permit(job)
         if _is_inconclusive(error):
             run_blocking(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
             return
@@ -193,18 +193,18 @@ class FleetBreakers:
         self._urgent = self._urgent or failed
         if probe is not None:
             why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
-            succeeded, order_id = not (failed or slow), run.key.order_id
+            succeeded, order_id = not (failed or slow), job.key.order_id
             probed = ProbeFinished(
                 permit=probe.id, succeeded=succeeded, why=why, jitter=self._random(), order_id=order_id
             )
             run_blocking(lambda: self._record_result(local, probed))
             return
-        if failed and (local.breaker.dependency, run.key.order_id) in self._outliers:
+        if failed and (local.breaker.dependency, job.key.order_id) in self._outliers:
             return
-        if not failed and local.breaker.is_affected_by_success(run.key.order_id):
-            run_blocking(lambda: self._record_result(local, CallSucceeded(order_id=run.key.order_id)))
+        if not failed and local.breaker.is_affected_by_success(job.key.order_id):
+            run_blocking(lambda: self._record_result(local, CallSucceeded(order_id=job.key.order_id)))
         now = self._clock()
-        tripped = local.record_call(run, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
+        tripped = local.record_call(job, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
         if tripped is not None:
             run_blocking(lambda: self._trip(local, tripped))
         elif isinstance(error, Unavailable) and (since := local.take_outage_start()) is not None:
@@ -281,7 +281,7 @@ class FleetBreakers:
     def _normal_rate(self, local: LocalBreakerState) -> float:
         """Return the normal call rate.
 
-        It is only saved when a breaker leaves the closed state, so skip it otherwise.
+        The rate is saved only when a breaker leaves the closed state. In other states, return 0 without a query.
         """
         if local.breaker.state is not State.CLOSED:
             return 0.0
@@ -372,7 +372,7 @@ def _is_failure(error: Exception | None) -> bool:
 def _is_inconclusive(error: Exception | None) -> bool:
     """Return whether the error is no sign of an outage: a rate limit, a replayed response or an unconfirmed email.
 
-    An outage restores attempts, which would send further copies of that email.
+    Treating an unconfirmed email as an outage would reset the job's attempt count and send more copies of the email.
     """
     return isinstance(error, RateLimited) or (
         isinstance(error, OutcomeUnknown) and (error.remembered or error.may_duplicate)
@@ -383,8 +383,8 @@ def _describe_error(error: Exception | None) -> str:
     return f"{type(error).__name__}: {error}"[:200]
 
 
-def _trip_event(breaker: Breaker, chance: float) -> Trip:
-    return Trip(why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, jitter=chance)
+def _trip_event(breaker: Breaker, jitter: float) -> Trip:
+    return Trip(why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, jitter=jitter)
 
 
 def _log_transition(dependency: str, before: State, after: State, reason: str, operator: str) -> None:

@@ -91,9 +91,9 @@ def _trip(breaker: Breaker, event: Trip, now: datetime, limits: Limits) -> State
     return _open(updated, event.why, event.jitter, now, limits)
 
 
-def _open(breaker: Breaker, why: str, chance: float, now: datetime, limits: Limits) -> StateAndOutputs:
+def _open(breaker: Breaker, why: str, jitter: float, now: datetime, limits: Limits) -> StateAndOutputs:
     wait_s = min(limits.open_cap_s, limits.open_s * limits.open_growth ** min(breaker.openings, 50))
-    probe_at = now + timedelta(seconds=wait_s * (0.8 + 0.4 * chance))
+    probe_at = now + timedelta(seconds=wait_s * (0.8 + 0.4 * jitter))
     return _transition(State.OPEN, replace(breaker, probe_at=probe_at, openings=breaker.openings + 1), now, why)
 
 
@@ -141,13 +141,13 @@ def _active_permits(breaker: Breaker, now: datetime, limits: Limits) -> tuple[Pe
     return tuple(permit for permit in breaker.permits if now < permit.expires_at <= now + longest)
 
 
-def _issue_tokens(breaker: Breaker, wanted: int, now: datetime, limits: Limits) -> StateAndOutputs:
+def _issue_tokens(breaker: Breaker, requested: int, now: datetime, limits: Limits) -> StateAndOutputs:
     rate = breaker.rate(now, limits)
     elapsed_s = (now - breaker.tokens_at).total_seconds()
     if elapsed_s < 0:
         elapsed_s = 0.0 if -elapsed_s < CLOCK_LAG_S else limits.burst_s
     available = min(breaker.tokens + rate * elapsed_s, max(1.0, rate * limits.burst_s))
-    count = min(wanted, int(available))
+    count = min(requested, int(available))
     if count <= 0:
         return breaker, ()
     return replace(breaker, tokens=available - count, tokens_at=breaker.tokens_at if elapsed_s == 0 else now), (
@@ -248,7 +248,7 @@ def _check_backlog(breaker: Breaker, event: BacklogMeasured, now: datetime, limi
 
 
 def _recover_if_idle(breaker: Breaker, event: BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
-    """Start recovery if no run is left to probe with, because the next order may not arrive for a day."""
+    """Start recovery if no job is left to probe with, because the next order may not arrive for a day."""
     if event.backlog or _active_permits(breaker, now, limits):
         return breaker, ()
     return _recover(breaker, f"{breaker.succeeded} of its probes succeeded and the backlog is empty", now, limits)

@@ -1,4 +1,4 @@
-"""Conformance checks that every external service and its adapter must pass.
+"""Conformance checks, which test that an external service behaves as the pipeline requires.
 
 The checks call a service the way the pipeline does. Both `orderwright services check` and the test suite run them.
 """

@@ -1,4 +1,4 @@
-"""Conformance checks for shipping carriers."""
+"""Check that a shipping carrier integration buys labels, refunds labels and tracks parcels correctly."""
 
 from msgspec.structs import replace
 

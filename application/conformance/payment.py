@@ -1,4 +1,4 @@
-"""Conformance checks for payment gateways."""
+"""Check that a payment gateway integration authorizes, captures, voids and refunds payments correctly."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Conformance checks for warehouse services."""
+"""Check that a warehouse integration accepts, tracks and cancels requests to pick parcels correctly."""
 
 from datetime import UTC, datetime, timedelta
 

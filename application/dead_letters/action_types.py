@@ -14,7 +14,7 @@ from orderwright.domain.personal import Note
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Operator:
-    """The operator's name and reason. The event stores both, the reason encrypted with the affected customer's key."""
+    """The operator's name and reason. The stored reason is encrypted with the affected customer's key."""
 
     by: str
     reason: Note
@@ -40,7 +40,7 @@ class DecisionContext:
     def read_error(self, record: DeadLetterRecord) -> str:
         """Return the error that blocks all decisions on this dead letter, or "" if its order is readable."""
         error = self.unreadable.get(record.run.order_id) if record.run else None
-        return f"its order cannot be read: {error}" if error else ""
+        return f"the dead letter's order cannot be read: {error}" if error else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

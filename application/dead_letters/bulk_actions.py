@@ -1,8 +1,8 @@
 """Apply one action, such as a retry, to all dead letters (failed jobs and rejected messages) that match a filter.
 
 The action runs in rate-limited batches. Processed dead letters no longer match the filter, so an operator can resume an
-interrupted command by running it again. The command skips failures that occur after it starts; otherwise it would retry
-a job that always fails forever.
+interrupted command by running it again. The command skips failures that occur after it starts; otherwise a job that
+keeps failing would prevent the command from ending.
 """
 
 from collections.abc import Callable, Sequence

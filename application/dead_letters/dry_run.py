@@ -1,8 +1,8 @@
 """Preview the retry of a dead letter (a failed job or rejected message) without changing anything.
 
 For a job, the retry is applied to an in-memory copy of the order. The preview shows the request that the worker would
-send, its idempotency key, and whether the worker would first look up the result of the previous attempt. A message is
-validated as its consumer would validate it.
+send, its idempotency key, and whether the worker would first look up the result of the previous attempt. For a message,
+the preview shows whether it would now pass validation.
 """
 
 from dataclasses import dataclass
@@ -23,7 +23,7 @@ from orderwright.domain.values import Money
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DryRunResult:
-    """The predicted effect of a retry. `outlook` is a summary; `wants` lists the runs that would be scheduled."""
+    """The predicted effect of a retry. `outlook` is a summary; `wants` lists the jobs that would be scheduled."""
 
     letter: int
     subject: str
@@ -49,37 +49,37 @@ def dry_run_message(record: DeadLetterRecord, messages: MessageRetrier) -> DryRu
     return DryRunResult(letter=record.id, subject=subject, outlook=description, would_run=True)
 
 
-def dry_run_step(record: DeadLetterRecord, run: RunKey, view: OrderView, context: Context) -> DryRunResult:
+def dry_run_step(record: DeadLetterRecord, job: RunKey, view: OrderView, context: Context) -> DryRunResult:
     """Apply the retry to the order in memory and predict what the step would do."""
     if view.order.placed is None:
         description = "there is no such order; the dead letter can only be discarded"
-        return DryRunResult(letter=record.id, subject=str(run), outlook=description, would_run=False)
-    event = StepRetried(step=run.step, part=run.part, ordinal=run.ordinal, by="", note="", at=context.now)
-    after = processes.extend(view, processes.process_stream(run.order_id), [event])
+        return DryRunResult(letter=record.id, subject=str(job), outlook=description, would_run=False)
+    event = StepRetried(step=job.step, part=job.part, ordinal=job.ordinal, by="", note="", at=context.now)
+    after = processes.extend(view, processes.process_stream(job.order_id), [event])
     desired_runs = processes.react(after, context.policy)
-    run_names = tuple(
+    job_names = tuple(
         sorted(f"{desired.key.step.value} {desired.key.part}/{desired.key.ordinal}" for desired in desired_runs)
     )
-    if run not in {desired.key for desired in desired_runs}:
+    if job not in {desired.key for desired in desired_runs}:
         description = "the order no longer needs this step; a retry would only mark the dead letter obsolete"
-        return DryRunResult(letter=record.id, subject=str(run), outlook=description, would_run=False, wants=run_names)
-    return _begin_step(record, run, after, context, run_names)
+        return DryRunResult(letter=record.id, subject=str(job), outlook=description, would_run=False, wants=job_names)
+    return _begin_step(record, job, after, context, job_names)
 
 
 def _begin_step(
-    record: DeadLetterRecord, run: RunKey, view: OrderView, context: Context, desired_runs: tuple[str, ...]
+    record: DeadLetterRecord, job: RunKey, view: OrderView, context: Context, desired_runs: tuple[str, ...]
 ) -> DryRunResult:
     try:
-        result = steps.begin(view, Run(run, 1, 0), context)
+        result = steps.begin(view, Run(job, 1, 0), context)
     except OrderwrightError as error:
         description = f"would fail again immediately: {error}"
         return DryRunResult(
-            letter=record.id, subject=str(run), outlook=description, would_run=False, wants=desired_runs
+            letter=record.id, subject=str(job), outlook=description, would_run=False, wants=desired_runs
         )
     events = tuple(type(event).__name__ for _, stream_events in result.changes for event in stream_events)
     return DryRunResult(
         letter=record.id,
-        subject=str(run),
+        subject=str(job),
         outlook=_describe_result(result, events),
         would_run=True,
         request=_format_request(result.request) if result.request else "",
@@ -98,9 +98,7 @@ def _describe_result(result: steps.StepResult, events: tuple[str, ...]) -> str:
     if not result.may_resend:
         return f"would only look up the status of {name}: the idempotency key may have expired"
     if result.inquire:
-        return (
-            f"would look up the status of {name} first, and send the request only if the provider has no record of it"
-        )
+        return f"would look up the status of {name} first, and send the request only if the service has no record of it"
     return f"would make the request {name}"
 
 

@@ -6,9 +6,8 @@ Terms are separated by spaces and must all match. A comma separates alternatives
 `!~` match a substring, ignoring case. `since` and `until` take an age (`90s`, `30m`, `2h`, `7d`) or a time
 (`2026-11-23T12:00`, in the shop's time zone by default).
 
-Quote a value that contains spaces: reason~"not found". Quotes are optional after `~` unless a word of the value could
-be read as another filter term. In an order ID, a space can be written as %20 and a comma as %2C. `state=any` selects
-all states; without a `state` term, each command uses its own default state.
+Quote a value that contains spaces: reason~"not found". In an order ID, a space can be written as %20 and a comma as
+%2C. `state=any` selects all states; without a `state` term, each command uses its own default state.
 """
 
 import re
@@ -48,6 +47,7 @@ def parse_filter(
 
 
 def _split_terms(text: str) -> list[str]:
+    """Split a filter into terms. After `~`, unquoted words extend the value unless they look like another term."""
     if len(text) > MAX_LENGTH:
         raise BadFilter(f"is longer than {MAX_LENGTH} characters", field="filter")
     try:
@@ -75,14 +75,16 @@ def _term(word: str, now: datetime, zone: tzinfo) -> FilterTerm:
         hint = f"; did you mean {matches[0]}?" if matches else f"; valid fields are {', '.join(_PARSERS)}"
         raise BadFilter(f"unknown field{hint}", field=name[:40])
     if not text:
-        raise BadFilter("has no value", field=name)
+        raise BadFilter(f"has no value; write {name}=VALUE", field=name)
     if name in _TIME_FIELDS:
         if operator != "=":
-            raise BadFilter("takes = only", field=name)
+            raise BadFilter(f"supports only the = operator, as in {name}=2h", field=name)
         return FilterTerm(name, (_time(name, text, now, zone),))
     is_substring = operator.endswith("~")
     if is_substring and name not in _SUBSTRING_FIELDS:
-        raise BadFilter(f"takes = and != only; ~ works on {', '.join(_SUBSTRING_FIELDS)}", field=name)
+        raise BadFilter(
+            f"supports only = and !=; substring matching with ~ works on {', '.join(_SUBSTRING_FIELDS)}", field=name
+        )
     parse = (_order_substring if name == "order" else _verbatim) if is_substring else parse
     values = tuple(parse(name, part) for part in text.split(",") if part)
     return FilterTerm(name, values or (text,), negated=operator.startswith("!"), within=is_substring)

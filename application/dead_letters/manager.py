@@ -128,7 +128,7 @@ class DeadLetterManager:
     # --- actions ---
 
     def retry(self, ids: Sequence[int], operator: Operator) -> list[Outcome]:
-        """Reschedule failed runs and republish failed messages to their original queues."""
+        """Reschedule failed jobs and republish failed messages to their original queues."""
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.OPEN:
@@ -156,7 +156,7 @@ class DeadLetterManager:
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.DISCARDED:
-                return Plan(rejection=f"it is {record.state.value}, not discarded")
+                return Plan(rejection=f"cannot restore the dead letter: it is {record.state.value}, not discarded")
             if record.run is None or not failed_job_actions.order_exists(record, context):
                 return message_actions.plan_restore(record, context, operator)
             return failed_job_actions.plan_restore(record, record.run, context, self.policy, operator)
@@ -181,12 +181,12 @@ class DeadLetterManager:
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             try:
-                run, changes, versions = self._resolution(record, context, reference, happened=happened, taken=taken)
+                job, changes, versions = self._resolution(record, context, reference, happened=happened, taken=taken)
             except CommandRefused as error:
                 return Plan(rejection=str(error))
             if expect is not None and expect != _summaries(changes):
                 raise EffectChanged
-            resolution = failed_job_actions.plan_resolution(record, run, context, self.policy, operator, changes)
+            resolution = failed_job_actions.plan_resolution(record, job, context, self.policy, operator, changes)
             assert resolution.request is not None  # noqa: S101 - a resolution always writes events
             return replace(
                 resolution,
@@ -241,7 +241,7 @@ class DeadLetterManager:
             pending = self._write(plans, operators, outcomes)
         for letter_id in unique_ids:
             busy = letter_id in pending
-            message = "its order was modified concurrently; try again" if busy else "there is no such dead letter"
+            message = "the order was modified concurrently; try again" if busy else "there is no such dead letter"
             outcomes.setdefault(letter_id, Outcome(letter=letter_id, done=False, message=message))
         return [outcomes[letter_id] for letter_id in unique_ids]
 
@@ -277,7 +277,7 @@ class DeadLetterManager:
     def _resolution(
         self, record: DeadLetterRecord, context: DecisionContext, reference: str, *, happened: bool, taken: bool
     ) -> tuple[RunKey, list[failed_job_actions.Change], dict[str, int]]:
-        """Return the run, the events that resolve it, and the versions of the stock that they depend on."""
+        """Return the job, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
             raise CommandRefused(
                 "this dead letter holds a queue message, not a failed job, and a message cannot be resolved; "
@@ -335,8 +335,8 @@ class DeadLetterManager:
         )
         return dry_run_step(record, record.run, loaded.view, step_context)
 
-    def _stock_streams(self, view: processes.OrderView, run: RunKey) -> set[str]:
-        return steps.stock_to_begin(view, run, self.warehouses) if view.order.placed else set()
+    def _stock_streams(self, view: processes.OrderView, job: RunKey) -> set[str]:
+        return steps.stock_to_begin(view, job, self.warehouses) if view.order.placed else set()
 
     def _load_stock(self, streams: set[str]) -> StockBook:
         loaded = {stream: (stocks.Stock(), 0) for stream in streams}
@@ -349,7 +349,7 @@ class DeadLetterManager:
 
 
 def _summaries(changes: Sequence[failed_job_actions.Change]) -> tuple[str, ...]:
-    """Omit an authorization's expiry: it depends on the clock, so no preview would stay valid."""
+    """Describe the events. Omit an authorization's expiry time, which would differ between preview and action."""
     return tuple(
         f"{format_money(event.amount)} {'captured' if event.taken else 'authorized'}"
         if isinstance(event, Authorized)
@@ -391,8 +391,10 @@ def _validate_reason(operator: Operator) -> str:
 
 def _not_open_message(record: DeadLetterRecord) -> str:
     actor = f" by {record.noted_by}" if record.noted_by else ""
-    return f"it is no longer open: {record.state.value}{actor}"
+    return f"the dead letter is no longer open: {record.state.value}{actor}"
 
 
 def _conflict_message(record: DeadLetterRecord) -> str:
-    return f"changed concurrently: {record.state.value} by {record.noted_by}" if record.noted_by else "it failed again"
+    if record.noted_by:
+        return f"the dead letter was changed concurrently: {record.state.value} by {record.noted_by}"
+    return "the job or message failed again while this command was running; review the new error"

@@ -18,13 +18,13 @@ from orderwright.domain.process.steps.manual_resolution import is_rejected_refun
 def history_of(store: EventReader, record: DeadLetterRecord) -> list[RecordedEvent]:
     """Return the operator decisions from the dead letter's own stream and its order's process stream."""
     events = list(store.read({dead_letter_stream(record.id): 0}))
-    run = record.run
-    if run is not None:
+    job = record.run
+    if job is not None:
         events += [
             recorded
-            for recorded in store.read({processes.process_stream(run.order_id): 0})
+            for recorded in store.read({processes.process_stream(job.order_id): 0})
             if isinstance(recorded.event, (StepRetried, StepDiscarded, StepRestored))
-            and (recorded.event.step, recorded.event.part, recorded.event.ordinal) == run[1:]
+            and (recorded.event.step, recorded.event.part, recorded.event.ordinal) == job[1:]
         ]
     return [recorded for recorded in events if isinstance(recorded.event, (*_DECISIONS,))]
 
@@ -46,33 +46,33 @@ def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
     manual = DEFINITIONS[record.run.step].manual
     if manual and steps.can_resolve(view, record.run):
         return _unknown_outcome_advice(record, record.run, view, manual)
-    return _RUN.format(id=record.id, order=shell_quote_id(record.run.order_id))
+    return _JOB.format(id=record.id, order=shell_quote_id(record.run.order_id))
 
 
-def _unknown_outcome_advice(record: DeadLetterRecord, run: RunKey, view: OrderView, manual: ManualResolution) -> str:
+def _unknown_outcome_advice(record: DeadLetterRecord, job: RunKey, view: OrderView, manual: ManualResolution) -> str:
     operation = view.payment.open
     amount = f" of {format_money(operation.amount)}" if operation and operation.amount else ""
     key = f" The idempotency key was {operation.key}." if operation else ""
     return _UNKNOWN_OUTCOME.format(
         id=record.id,
-        order=decode_id(run.order_id),
-        step=run.step.value,
+        order=decode_id(job.order_id),
+        step=job.step.value,
         about=amount,
         key=key,
         did=manual.if_happened,
         did_not=manual.if_not,
-        taken=_CAPTURED_AT_CHECKOUT if run.step is Step.AUTHORIZE else "",
+        taken=_CAPTURED_AT_CHECKOUT if job.step is Step.AUTHORIZE else "",
     )
 
 
 _CAPTURED_AT_CHECKOUT = "  If your checkout captured the payment immediately, add --taken.\n"
 _UNKNOWN_OUTCOME = """The outcome of the {step}{about} for order {order} is unknown: \
 the request was sent, but no valid response arrived.{key}
-- If it happened, {did}. Look it up at the provider and record it:
-    orderwright dlq resolve {id} --happened --reference <the provider's ID> --reason <how you know>
+- If it happened, {did}. Look it up at the external service and record it:
+    orderwright dlq resolve {id} --happened --reference <the service's ID for it> --reason <how you know>
 {taken}- If it did not, {did_not}. Record that, so that it can restart with a new idempotency key:
     orderwright dlq resolve {id} --did-not-happen --reason <how you know>
-- If you cannot tell, retry. The worker looks up the key first and resends only if the provider has no record of it:
+- If you cannot tell, retry. The worker looks up the key first and resends only if the service has no record of it:
     orderwright dlq retry {id} --reason <why now>
 This order starts no new steps until then. Other orders are not affected."""
 _REFUND = """The customer has not received this refund. To retry it with a new idempotency key:
@@ -80,7 +80,7 @@ _REFUND = """The customer has not received this refund. To retry it with a new i
 If you refunded it another way, such as by bank transfer, record that:
     orderwright dlq resolve {id} --happened --reference <the transfer> --reason <how you know>
 The rest of the order is not affected."""
-_RUN = """Fix the cause, then run: orderwright dlq retry {id} --reason <what changed>
+_JOB = """Fix the cause, then run: orderwright dlq retry {id} --reason <what changed>
 If it can never succeed: orderwright dlq discard {id} --reason <why>, \
 and cancel the order: orderwright orders cancel {order}"""
 _NO_ORDER = "There is no such order, so nothing can be retried: orderwright dlq discard {id} --reason <why>"

@@ -1,4 +1,4 @@
-"""Name what currently limits the pipeline's throughput, for `doctor` and the dashboard."""
+"""Identify what currently limits the pipeline's throughput, for `orderwright doctor` and the dashboard."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -15,13 +15,19 @@ if TYPE_CHECKING:
     from orderwright.application.breakers.operator_actions import BreakerView
 
 MIN_WAIT_S = 5.0
-_ADD_WORKERS = "add workers; if their CPUs are idle, check PostgreSQL and raise in_flight"
+_ADD_WORKERS = "add workers; if the workers' CPUs are idle, check PostgreSQL's load and raise the in_flight setting"
 _CAUSES: Mapping[LimitCause, tuple[str, str]] = {
-    "setting": ("call_threads fixes the limit", "unset call_threads, so that the limit adapts, or raise it"),
-    "ceiling": ("that is the maximum for its adapter", "add workers, if the service accepts more calls"),
+    "setting": (
+        "the call_threads setting keeps that limit constant",
+        "raise call_threads, or unset it so that workers adjust the number of concurrent calls automatically",
+    ),
+    "ceiling": ("the service's adapter supports no higher limit", "add workers, if the service accepts more calls"),
     "growing": ("the workers are raising the limit", "check again in a minute"),
-    "latency": ("it responds too slowly for more", "add capacity to the service"),
-    "rejections": ("it rejects further calls with a rate limit", "ask the provider for a higher limit"),
+    "latency": ("the service responds too slowly to handle more concurrent calls", "add capacity to the service"),
+    "rejections": (
+        "the service rejects further calls with a rate limit",
+        "ask the service's provider for a higher rate limit",
+    ),
     "failures": ("calls are failing or timing out", "check the service's status and capacity"),
 }
 
@@ -56,7 +62,7 @@ def find_bottleneck(
     wait = f"{backlog[0].step} jobs have waited for up to {backlog[0].oldest_due_s:.0f} s"
     if not any(step.running for step in steps):
         return Bottleneck(f"the workers: {wait}, and no job is running", "start a worker that runs this step")
-    return Bottleneck(f"the workers: {wait}, and no service is at its limit", _ADD_WORKERS)
+    return Bottleneck(f"the workers: {wait}, and no external service is at its concurrency limit", _ADD_WORKERS)
 
 
 def examine(bottleneck: Bottleneck | None) -> list[Finding]:
@@ -69,7 +75,7 @@ def _restriction(step: StepQueueStats, breakers: Sequence["BreakerView"], live: 
     """Return the setting or circuit breaker that restricts this step, if any."""
     service = DEPENDENCY.get(step.step, "")
     if step.step in live.paused:
-        return Bottleneck(f"the {step.step} step is paused", "remove it from the live setting paused")
+        return Bottleneck(f"the {step.step} step is paused", "to resume the step, remove it from the `paused` setting")
     if any(breaker.dependency == service and breaker.state is not State.CLOSED for breaker in breakers):
         return Bottleneck(
             f"the {service} service: its circuit breaker restricts calls", "run orderwright breakers list"

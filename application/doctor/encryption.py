@@ -46,7 +46,7 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
         )
     else:
         yield Finding(
-            check="master key", state="ok", why=f"master key {master.current} wraps all keys that encrypt customer data"
+            check="master key", state="ok", why=f"master key {master.current} protects all customers' encryption keys"
         )
 
 

@@ -80,7 +80,7 @@ def _leader(member: MemberStatus, members: list[MemberStatus]) -> str:
 
 def _alarms(cluster: ClusterStatus) -> Iterator[Finding]:
     if cluster.alarms is None:
-        why = "cannot read the cluster's alarms"
+        why = "cannot read the etcd cluster's alarms"
         yield Finding(check="etcd alarms", state="warn", why=why, fix="etcdctl alarm list, as root")
     elif cluster.alarms:
         why = f"the cluster has raised {', '.join(cluster.alarms)}: it rejects writes and new leases"
@@ -100,10 +100,14 @@ def check_epochs(status: EpochStatus) -> Finding:
     lost.
     """
     if status.reached is None and status.fenced:
-        return _rolled_back("the cluster has not issued any lease", status)
+        return _rolled_back("the etcd cluster has not issued any lease", status)
     if status.reached is not None and status.reached < status.fenced:
         return _rolled_back(f"the cluster is at epoch {status.reached}", status)
-    return Finding(check="etcd epochs", state="ok", why=f"the highest epoch recorded in PostgreSQL is {status.fenced}")
+    return Finding(
+        check="etcd epochs",
+        state="ok",
+        why=f"the highest lease epoch (fencing token) recorded in PostgreSQL is {status.fenced}",
+    )
 
 
 def _rolled_back(detail: str, status: EpochStatus) -> Finding:

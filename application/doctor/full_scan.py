@@ -68,7 +68,7 @@ def _unreadable(store: EventReader, position: int, error: OrderwrightError) -> F
 
 def _streams(broken: Sequence[str]) -> Finding:
     if broken:
-        why = f"versions are missing or duplicated in {', '.join(map(decode_id, broken))}"
+        why = f"event versions are missing or duplicated in {', '.join(map(decode_id, broken))}"
         fix = "the events table was modified manually: restore it from a backup"
         return Finding(check="streams", state="fail", why=why, fix=fix, promise="P15")
     return Finding(check="streams", state="ok", why="no stream has gaps in its versions", promise="P15")
@@ -103,8 +103,8 @@ def _read_models(differences: Sequence[Difference]) -> Finding:
         return Finding(
             check="read models",
             state="fail",
-            why=f"projections do not match the events: rows differ in {names}",
+            why=f"read models do not match the events: rows differ in {names}",
             fix=fix,
             promise="P19",
         )
-    return Finding(check="read models", state="ok", why="all projection rows match the events", promise="P19")
+    return Finding(check="read models", state="ok", why="all read model rows match the events", promise="P19")

@@ -21,7 +21,7 @@ MAX_QUEUE_DEPTH = 10_000
 
 
 class ServiceProbe(Protocol):
-    """Health checks of external services. `stands_for` lists those behind `gateway_url`; `trouble` is its error."""
+    """Health checks of external services. `gateway_services` lists those that are reached through `gateway_url`."""
 
     @property
     def gateway_services(self) -> Sequence[str]: ...
@@ -41,7 +41,7 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         yield _gateway(health, gateway_url)
     for service in health.check_services():
         why = service.error or " ".join(filter(None, (_strip_credentials(service.choice), service.remark)))
-        remedy = f"start it or correct {service.name}_service (orderwright config show); orders resume automatically"
+        remedy = f"start the service or correct the {service.name}_service setting; orders resume automatically"
         fix = remedy if service.error else ""
         yield Finding(check=f"{service.name} service", state="fail" if service.error else "ok", why=why, fix=fix)
 
@@ -109,7 +109,7 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
             check="replica", state="warn", why=why, fix="point ORDERWRIGHT_REPLICA_URL at a standby, or unset it"
         )
     elif lag_s is None or lag_s > max_lag_s:
-        why = "has not replayed any transaction" if lag_s is None else f"{lag_s:.1f} s behind"
+        why = "the replica has not replayed any transaction" if lag_s is None else f"{lag_s:.1f} s behind"
         yield Finding(check="replica", state="warn", why=why, fix=fix)
     else:
         yield Finding(check="replica", state="ok", why=f"{lag_s:.1f} s behind")
@@ -124,7 +124,7 @@ def _pooler(status: PoolerStatus) -> Iterator[Finding]:
             )
             yield Finding(check="pooler", state="warn", why=why, fix="set ORDERWRIGHT_DIRECT_URL to bypass the pooler")
         case "passed by":
-            yield Finding(check="pooler", state="ok", why="the connection pooler is bypassed by direct_url")
+            yield Finding(check="pooler", state="ok", why="the direct_url setting bypasses the connection pooler")
         case "none":
             pass
 
@@ -167,10 +167,10 @@ def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
 
 def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
     if exposed := status.unencrypted_hosts():
-        why = f"orders and the password are sent unencrypted to {', '.join(exposed)}"
+        why = f"orders and the broker password are sent unencrypted to {', '.join(exposed)}"
         yield Finding(check="broker transport", state="warn", why=why, fix="use amqps:// (docs/operations/rabbitmq.md)")
     if guests := status.guest_hosts():
-        why = f"uses the default guest account at {', '.join(guests)}"
+        why = f"Orderwright uses the default guest account at {', '.join(guests)}"
         yield Finding(
             check="broker user",
             state="warn",

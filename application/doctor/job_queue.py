@@ -29,7 +29,7 @@ def examine(
         if breaker.state is not State.CLOSED
         for step in steps_calling(breaker.dependency, STEPS)
     ]
-    yield from _runs(diagnosis, {*blocked_steps, *live().paused})
+    yield from _backlog(diagnosis, {*blocked_steps, *live().paused})
 
 
 def _processes(names: Sequence[str]) -> Finding:
@@ -38,7 +38,7 @@ def _processes(names: Sequence[str]) -> Finding:
     return Finding(check="processes", state="ok", why=f"{', '.join(names[:MAX_LISTED]) or 'none running'}{more}")
 
 
-def _runs(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Finding]:
+def _backlog(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Finding]:
     jobs = diagnosis.job_counts(resting=blocked_steps)
     why = f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead"
     yield Finding(check="work list", state="ok", why=why)

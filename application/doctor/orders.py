@@ -1,7 +1,7 @@
 """Health checks that find stuck orders, payment authorizations that were never released, and late parcels.
 
-The quick check finds possibly stuck orders with one query and reads only their events. The full check computes the jobs
-that every order should have, so it also finds an order with just one of several jobs missing from the job queue.
+An order is stuck if a job that it needs is missing from the job queue. The quick check examines only orders that have
+no jobs at all. The full check reads the events of every order, so it finds every missing job.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -101,7 +101,7 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
     owed = [order for order in held if not order.refused]
     if owed:
         why = f"funds are still authorized for closed orders: {_format_orders([order.order_id for order in owed])}"
-        fix = f"orderwright orders show {shell_quote_id(owed[0].order_id)}, then void it at the gateway"
+        fix = f"orderwright orders show {shell_quote_id(owed[0].order_id)}, then void the authorization at the gateway"
         return Finding(check="held money", state="fail", why=why, fix=fix, promise="P12")
     if held:
         why = (

@@ -1,4 +1,4 @@
-"""Health check for the transactional outbox. Rejected orders are reported as dead letters instead."""
+"""Health check that detects submitted orders that have waited too long in the transactional outbox table."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -13,7 +13,7 @@ MAX_WAIT = timedelta(minutes=1)
 
 
 def examine(outbox: "Outbox | None") -> Iterator[Finding]:
-    """Check that the intake forwards orders. Yields nothing if no outbox is configured."""
+    """Check that orders leave the outbox, if one is configured. The dead-letter check reports rejected orders."""
     if outbox is None:
         return
     pending, age = outbox.backlog()

@@ -1,4 +1,4 @@
-"""Health check for outgoing webhooks: endpoints that are behind or that disabled themselves."""
+"""Health check that reports outgoing webhook endpoints with delayed deliveries or an HTTP 410 (Gone) response."""
 
 from collections.abc import Iterator, Sequence
 

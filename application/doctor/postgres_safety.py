@@ -58,7 +58,7 @@ def _table_access(roles: Sequence[str]) -> Iterator[Finding]:
             state="fail" if set(roles) & set(HTTP_API_ROLES) else "warn",
             why="these database roles have privileges on Orderwright's tables that Orderwright did not grant: "
             f"{', '.join(roles)}",
-            fix=f"unless Orderwright connects as one of them: orderwright migrate revoke {shlex.join(roles)}",
+            fix=f"if Orderwright does not use these roles, run: orderwright migrate revoke {shlex.join(roles)}",
         )
 
 

@@ -86,9 +86,14 @@ def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
             f"oldest is on {min(behind)}"
         )
         return Finding(
-            check="settings", state="warn", why=why, fix="if this persists, restart them and check their logs"
+            check="settings",
+            state="warn",
+            why=why,
+            fix="if this persists, restart the outdated processes and check their logs",
         )
-    return Finding(check="settings", state="ok", why=f"version {version}" if version else "no live overrides")
+    return Finding(
+        check="settings", state="ok", why=f"version {version}" if version else "no setting is overridden at runtime"
+    )
 
 
 def _attribution(change: Change) -> str:

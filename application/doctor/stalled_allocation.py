@@ -1,7 +1,6 @@
 """Health check that detects when workers have stopped allocating stock to orders, and finds the cause.
 
-Other checks miss this problem: allocation has no circuit breaker, and a job that a worker has started is never reported
-as overdue. The only symptom is that orders are waiting while none has been allocated stock recently.
+Allocation counts as stalled if orders have waited for over a minute and no order was allocated stock in that time.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,7 +16,7 @@ STALL_AFTER_S = 60.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stall:
-    """A planning stall with its cause and remedy. `orders` lists up to 1,000 of the longest-waiting orders."""
+    """An allocation stall with its cause and remedy. `orders` lists up to 1,000 of the longest-waiting orders."""
 
     orders: tuple[str, ...]
     why: str
@@ -25,7 +24,10 @@ class Stall:
 
 
 def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:
-    """Report whether planning is making progress."""
+    """Report whether stock allocation is making progress.
+
+    Other checks miss a stall: allocation has no circuit breaker, and a claimed job is never reported as overdue.
+    """
     if stalled := find_stall(diagnosis, live):
         yield Finding(check="planning", state="warn", why=stalled.why, fix=stalled.fix)
     else:
@@ -33,19 +35,21 @@ def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> I
 
 
 def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Stall | None:
-    """Return the current stall, or None if an order was planned recently or none has waited long."""
+    """Return the current stall, or None if an order was allocated stock recently or none has waited long."""
     backlog = diagnosis.unplanned()
     if backlog.waited_s <= STALL_AFTER_S or (backlog.planned_s is not None and backlog.planned_s <= STALL_AFTER_S):
         return None
-    why, fix = "no worker has claimed any of them", "orderwright worker"
+    why, fix = "no worker has claimed any of these orders", "orderwright worker"
     if Step.ALLOCATE in live().paused:
         why, fix = "the allocate step is paused", "orderwright settings unset paused --reason ..."
     elif blocker := diagnosis.blocker():
         pid, application = blocker
-        why = f"{application or 'a session'} (process {pid}) holds a stock or order lock that they need"
+        why = f"{application or 'a session'} (process {pid}) holds a stock or order lock that these orders need"
         fix = f"SELECT pg_terminate_backend({pid});"
     elif backlog.held:
-        why = f"worker {backlog.holder} has {backlog.held} of them and is not making progress"
+        why = f"worker {backlog.holder} has claimed {backlog.held} of these orders and is not making progress"
         fix = f"check the log of {backlog.holder}, then restart it"
-    summary = f"planning is stalled, with {backlog.orders} orders waiting for up to {backlog.waited_s:.0f} s: {why}"
+    summary = (
+        f"stock allocation is stalled, with {backlog.orders} orders waiting for up to {backlog.waited_s:.0f} s: {why}"
+    )
     return Stall(orders=tuple(backlog.long), why=summary, fix=fix)

@@ -67,7 +67,7 @@ class BatchProcessor:
         self.stock = StockCache(self.store.stock, self.store.now)
 
     def process(
-        self, inputs: Mapping[str, Inputs], rules: RunnerOptions
+        self, inputs: Mapping[str, Inputs], options: RunnerOptions
     ) -> Iterator[list[tuple[AdvanceResult, AppendResult]]]:
         """Process the inputs and yield the results of each part after it has been committed.
 
@@ -78,17 +78,17 @@ class BatchProcessor:
         self._load(new)
         self._just_read = frozenset(new)
         stock_streams = {
-            order_id: self._required_stock(order_id, order_inputs, rules) for order_id, order_inputs in inputs.items()
+            order_id: self._required_stock(order_id, order_inputs, options) for order_id, order_inputs in inputs.items()
         }
         without_stock = {
             order_id: order_inputs for order_id, order_inputs in inputs.items() if not stock_streams[order_id]
         }
         pending = {order_id: order_inputs for order_id, order_inputs in inputs.items() if stock_streams[order_id]}
         if without_stock:
-            yield self._append(self.store, without_stock, rules, self._context(StockBook({})))
+            yield self._append(self.store, without_stock, options, self._context(StockBook({})))
         while pending:
             part = self._next_part(pending, stock_streams)
-            yield self._process_with_stock(part, set().union(*(stock_streams[order_id] for order_id in part)), rules)
+            yield self._process_with_stock(part, set().union(*(stock_streams[order_id] for order_id in part)), options)
             pending = {order_id: order_inputs for order_id, order_inputs in pending.items() if order_id not in part}
 
     def prefetch_stock(self, order_ids: Iterable[str]) -> None:
@@ -140,7 +140,7 @@ class BatchProcessor:
             traceparent = _traceparent_of(events[order_id])
             self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy, traceparent)
 
-    def _required_stock(self, order_id: str, inputs: Inputs, rules: RunnerOptions) -> set[str]:
+    def _required_stock(self, order_id: str, inputs: Inputs, options: RunnerOptions) -> set[str]:
         """Return the stock streams to lock for this order.
 
         For an authorization response, include the stock to allocate only if it is cached. That saves an append without
@@ -148,13 +148,13 @@ class BatchProcessor:
         """
         view = self.orders[order_id].view
         needed: set[str] = set()
-        for run in inputs.to_start:
-            needed |= steps.stock_to_begin(view, run.key, self.warehouses)
-        for run, response in inputs.responses:
+        for job in inputs.to_start:
+            needed |= steps.stock_to_begin(view, job.key, self.warehouses)
+        for job, response in inputs.responses:
             if not isinstance(response, Exception):
-                needed |= steps.stock_to_conclude(view, run.key)
-                if run.key.step is Step.AUTHORIZE and rules.carry and Step.ALLOCATE in rules.steps:
-                    planned = steps.stock_to_begin(view, run.key._replace(step=Step.ALLOCATE), self.warehouses)
+                needed |= steps.stock_to_conclude(view, job.key)
+                if job.key.step is Step.AUTHORIZE and options.carry and Step.ALLOCATE in options.steps:
+                    planned = steps.stock_to_begin(view, job.key._replace(step=Step.ALLOCATE), self.warehouses)
                     needed |= planned if all(stream in self.stock for stream in planned) else set()
         return needed
 
@@ -170,14 +170,14 @@ class BatchProcessor:
         return part
 
     def _process_with_stock(
-        self, inputs: Mapping[str, Inputs], streams: set[str], rules: RunnerOptions
+        self, inputs: Mapping[str, Inputs], streams: set[str], options: RunnerOptions
     ) -> list[tuple[AdvanceResult, AppendResult]]:
         self.stock.read(streams)
         try:
             with self.store.transaction() as transaction:
                 book = self.stock.locked_book(transaction, streams, extra_locks=inputs)
                 reach("in_stock_transaction")
-                outcome = self._append(transaction, inputs, rules, self._context(book))
+                outcome = self._append(transaction, inputs, options, self._context(book))
                 reach("before_stock_commit")
         except BaseException:
             self.stock.evict(streams)
@@ -194,14 +194,14 @@ class BatchProcessor:
         return Context(now=self.store.now(), policy=self.policy, warehouses=self.warehouses, stock=book)
 
     def _append(
-        self, store: EventStore | Transaction, inputs: Mapping[str, Inputs], rules: RunnerOptions, context: Context
+        self, store: EventStore | Transaction, inputs: Mapping[str, Inputs], options: RunnerOptions, context: Context
     ) -> list[tuple[AdvanceResult, AppendResult]]:
         results = [
-            advance_order(self.orders[order_id], order_inputs, context, rules)
+            advance_order(self.orders[order_id], order_inputs, context, options)
             for order_id, order_inputs in inputs.items()
         ]
         reach("before_append")
-        append_results = self._append_changes(store, results, rules.holder)
+        append_results = self._append_changes(store, results, options.holder)
         for result, append_result in zip(results, append_results, strict=True):
             order_id = result.append_request.lock
             if append_result.outcome == "appended":
@@ -211,12 +211,12 @@ class BatchProcessor:
         return list(zip(results, append_results, strict=True))
 
     def _append_changes(
-        self, store: EventStore | Transaction, results: Sequence[AdvanceResult], holder: LeaseOwner
+        self, store: EventStore | Transaction, results: Sequence[AdvanceResult], owner: LeaseOwner
     ) -> Sequence[AppendResult]:
         """Append the results. Skip no-op requests of orders loaded after their claim, which need no version check."""
         idle = [result.append_request.lock in self._just_read and result.append_request.is_noop() for result in results]
         requests = [result.append_request for result, is_idle in zip(results, idle, strict=True) if not is_idle]
-        append_results = iter(store.append(requests, holder=holder) if requests else ())
+        append_results = iter(store.append(requests, holder=owner) if requests else ())
         return [AppendResult(outcome="appended") if is_idle else next(append_results) for is_idle in idle]
 
 

@@ -31,12 +31,12 @@ Progress = Callable[[int, int], object]
 class JobQueueStore(EventReader, Protocol):
     """The store operations needed to rebuild the job queue."""
 
-    def enqueue_missing(self, runs: Iterable[DesiredRun]) -> int: ...
+    def enqueue_missing(self, jobs: Iterable[DesiredRun]) -> int: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RebuildResult:
-    """Rebuild counts: orders scanned, runs that should exist (`wanted`) and runs that had to be inserted."""
+    """Rebuild counts: orders scanned, jobs that should exist (`wanted`) and jobs that had to be inserted."""
 
     orders: int
     wanted: int
@@ -56,11 +56,11 @@ def rebuild_job_queue(
     store: JobQueueStore, policy: Policy, *, on_progress: Progress = lambda _done, _total: None
 ) -> RebuildResult:
     """Insert all missing job queue rows. Idempotent, and safe while workers are running."""
-    orders = wanted = missing = 0
+    orders = required = missing = 0
     for views in iter_orders(store, on_progress):
-        runs = [run for view in views for run in _expected_runs(view, policy)]
-        orders, wanted, missing = orders + len(views), wanted + len(runs), missing + store.enqueue_missing(runs)
-    return RebuildResult(orders=orders, wanted=wanted, missing=missing)
+        jobs = [job for view in views for job in _expected_jobs(view, policy)]
+        orders, required, missing = orders + len(views), required + len(jobs), missing + store.enqueue_missing(jobs)
+    return RebuildResult(orders=orders, wanted=required, missing=missing)
 
 
 def audit(
@@ -70,7 +70,7 @@ def audit(
     *,
     on_progress: Progress = lambda _done, _total: None,
 ) -> Iterator[StuckOrder]:
-    """Yield open orders that have no runs or lack a queue row. Check each twice, because it may have just advanced."""
+    """Yield open orders that have no jobs or lack a queue row. Check each twice, because it may have just advanced."""
     for views in iter_orders(store, on_progress):
         candidates = _find_stuck(views, policy, missing)
         if candidates:
@@ -124,26 +124,26 @@ def read_views(store: EventReader, order_ids: Sequence[str]) -> list[OrderView]:
     return list(views.values())
 
 
-def _expected_runs(view: OrderView, policy: Policy) -> list[DesiredRun]:
-    """Return the runs that should be queued. Exclude discarded dead letters, which a new row would retry."""
+def _expected_jobs(view: OrderView, policy: Policy) -> list[DesiredRun]:
+    """Return the jobs that should be queued. Exclude discarded dead letters, which a new row would retry."""
     discarded = view.process.discarded
-    return [run for run in processes.react(view, policy) if run.key[1:] not in discarded]
+    return [job for job in processes.react(view, policy) if job.key[1:] not in discarded]
 
 
 def _find_stuck(
     views: Sequence[OrderView], policy: Policy, missing: Callable[[Iterable[RunKey]], Sequence[RunKey]]
 ) -> dict[str, StuckOrder]:
     stuck = {view.order_id: _explain_stuck(view, policy) for view in views if processes.is_stuck(view, policy)}
-    wanted = [run.key for view in views for run in _expected_runs(view, policy)]
-    for key in missing(wanted):
-        reason = f"{key} is missing from the job queue: run `orderwright work rebuild`"
+    required = [job.key for view in views for job in _expected_jobs(view, policy)]
+    for key in missing(required):
+        reason = f"{key} is missing from the job queue: run `orderwright jobs rebuild`"
         stuck.setdefault(key.order_id, StuckOrder(order_id=key.order_id, why=reason))
     return stuck
 
 
 def _explain_stuck(view: OrderView, policy: Policy) -> StuckOrder:
-    """Explain why an order is stuck: it has no next step, or all its runs were discarded."""
-    discarded = sorted(str(run.key) for run in processes.react(view, policy))
+    """Explain why an order is stuck: it has no next step, or all its jobs were discarded."""
+    discarded = sorted(str(job.key) for job in processes.react(view, policy))
     if not discarded:
         return StuckOrder(order_id=view.order_id, why="the order is open but has no next step")
     reason = f"the dead letter of {', '.join(discarded)} was discarded: {recovery_commands(view.order_id)}"

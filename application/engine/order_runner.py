@@ -40,18 +40,18 @@ class Call:
 
 @dataclass(slots=True)
 class Inputs:
-    """The runs to start and the service responses to record for one order."""
+    """The jobs to start and the service responses to record for one order."""
 
     to_start: list[Run] = field(default_factory=list)
     responses: list[tuple[Run, Answer | Exception]] = field(default_factory=list)
 
     def runs(self) -> list[Run]:
-        """Return the runs of all inputs."""
-        return [*self.to_start, *(run for run, _ in self.responses)]
+        """Return the jobs of all inputs."""
+        return [*self.to_start, *(job for job, _ in self.responses)]
 
 
 class LoadedOrder(Struct, frozen=True, kw_only=True):
-    """An order's state and the runs that the process manager requires for it."""
+    """An order's state and the jobs that the process manager requires for it."""
 
     view: OrderView
     desired_runs: Mapping[RunKey, DesiredRun]
@@ -59,12 +59,12 @@ class LoadedOrder(Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, view: OrderView, policy: Policy, traceparent: str = "") -> Self:
-        """Derive the required runs from the view."""
+        """Derive the required jobs from the view."""
         desired_runs = {desired.key: desired for desired in processes.react(view, policy)}
         return cls(view=view, desired_runs=desired_runs, traceparent=traceparent)
 
     def expedited(self, before: Mapping[RunKey, DesiredRun]) -> list[str]:
-        """Return this order's ID in a list if a previously delayed run is now due, otherwise an empty list."""
+        """Return this order's ID in a list if a previously delayed job is now due, otherwise an empty list."""
         expedited = any(
             desired.due is None and key in before and before[key].due for key, desired in self.desired_runs.items()
         )
@@ -72,7 +72,7 @@ class LoadedOrder(Struct, frozen=True, kw_only=True):
 
 
 class AdvanceResult(Struct, frozen=True, kw_only=True):
-    """An append request and the work that follows its commit: external calls, deferred runs and wake-ups."""
+    """An append request and the work that follows its commit: external calls, deferred jobs and wake-ups."""
 
     append_request: AppendRequest
     order: LoadedOrder
@@ -94,7 +94,7 @@ def unlimited_capacity(step: Step) -> bool:
 class RunnerOptions:
     """Worker options for advancing orders.
 
-    The worker claims follow-up runs of `steps` while it has capacity and queues the rest for other workers.
+    The worker claims follow-up jobs of `steps` while it has capacity and queues the rest for other workers.
     If `carry` is false, it queues all of them.
     """
 
@@ -106,13 +106,13 @@ class RunnerOptions:
     has_capacity: Callable[[Step], bool] = unlimited_capacity
 
 
-def failure_disposition(decision: Retry | GiveUp, run: Run) -> RunDisposition:
-    """Convert a retry decision to the job queue update for the failed run."""
+def failure_disposition(decision: Retry | GiveUp, job: Run) -> RunDisposition:
+    """Convert a retry decision to the job queue update for the failed job."""
     if isinstance(decision, GiveUp):
-        return RunDisposition(key=run.key, epoch=run.epoch, state="dead", error=decision.reason)
+        return RunDisposition(key=job.key, epoch=job.epoch, state="dead", error=decision.reason)
     return RunDisposition(
-        key=run.key,
-        epoch=run.epoch,
+        key=job.key,
+        epoch=job.epoch,
         state="ready",
         due_in=decision.due_in,
         keep_attempt=decision.keep_attempt,
@@ -135,31 +135,31 @@ def view_of(order_id: str, events: Iterable[RecordedEvent]) -> OrderView:
     return view
 
 
-def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, rules: RunnerOptions) -> AdvanceResult:
+def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, options: RunnerOptions) -> AdvanceResult:
     """Apply the inputs to the order and run every follow-up step that can run now.
 
     A follow-up job that this worker will execute itself is stored as already claimed; the code calls it "carried". A
     job that needs stock which is not loaded yet is also stored this way, and starts in the next batch.
     """
     reach("before_turn", order.view.order_id)
-    runner = _OrderRunner(order, context, rules)
-    for run, response in inputs.responses:
-        runner.conclude(run, response)
-    for run in inputs.to_start:
-        runner.begin(run)
-    if rules.carry:
-        runner.start_next_runs()
+    runner = _OrderRunner(order, context, options)
+    for job, response in inputs.responses:
+        runner.conclude(job, response)
+    for job in inputs.to_start:
+        runner.begin(job)
+    if options.carry:
+        runner.start_next_jobs()
     return runner.result(inputs)
 
 
 class _OrderRunner:
-    def __init__(self, order: LoadedOrder, context: Context, rules: RunnerOptions) -> None:
-        self._initial_runs = order.desired_runs
+    def __init__(self, order: LoadedOrder, context: Context, options: RunnerOptions) -> None:
+        self._initial_jobs = order.desired_runs
         self._view = order.view
         self._traceparent = order.traceparent
         self._loaded: LoadedOrder | None = order
         self._context = context
-        self._rules = rules
+        self._options = options
         self._events: list[tuple[str, Any]] = []
         self._expected = dict(order.view.versions)
         self._calls: dict[RunKey, Call] = {}
@@ -170,98 +170,98 @@ class _OrderRunner:
         self._left_for_others: set[RunKey] = set()
         self._stock_before = context.stock.savepoint()
 
-    def conclude(self, run: Run, response: Answer | Exception) -> None:
+    def conclude(self, job: Run, response: Answer | Exception) -> None:
         if isinstance(response, Exception):
-            # Ignore errors of obsolete runs. A run whose call may have taken effect never becomes obsolete.
-            if run.key in self._current().desired_runs:
-                self._handle_error(run, response)
+            # Ignore errors of obsolete jobs. A job whose call may have taken effect never becomes obsolete.
+            if job.key in self._current().desired_runs:
+                self._handle_error(job, response)
             return
-        self._attempt(run, lambda: steps.conclude(self._view, run, response, self._context))
+        self._attempt(job, lambda: steps.conclude(self._view, job, response, self._context))
 
-    def begin(self, run: Run) -> None:
+    def begin(self, job: Run) -> None:
         if self._view.order.placed is None:
-            self._failures[run.key] = GiveUp(reason="there is no such order")  # no stream to record StepFailed in
-        elif run.key not in (wants := self._current().desired_runs):
+            self._failures[job.key] = GiveUp(reason="there is no such order")  # no stream to record StepFailed in
+        elif job.key not in (required := self._current().desired_runs):
             return
-        elif (decision := self._rules.retry_decider.crashed(run)) is not None:
-            self._give_up(run, decision)
+        elif (decision := self._options.retry_decider.crashed(job)) is not None:
+            self._give_up(job, decision)
         else:
-            self._attempt(run, lambda: steps.begin(self._view, run, self._context))
-            if run.key in self._calls and wants == {run.key: DesiredRun(run.key)}:
-                # Recording an intent does not change the required runs, so skip deriving them again.
-                self._loaded = LoadedOrder(view=self._view, desired_runs=wants, traceparent=self._traceparent)
+            self._attempt(job, lambda: steps.begin(self._view, job, self._context))
+            if job.key in self._calls and required == {job.key: DesiredRun(job.key)}:
+                # Recording that a call is starting does not change the required jobs, so do not derive them again.
+                self._loaded = LoadedOrder(view=self._view, desired_runs=required, traceparent=self._traceparent)
 
-    def start_next_runs(self) -> None:
-        """Start newly required runs until no more appear."""
+    def start_next_jobs(self) -> None:
+        """Start newly required jobs until no more appear."""
         while True:
-            wants = self._current().desired_runs
+            required = self._current().desired_runs
             claimable = [
                 key
-                for key in sorted(wants.keys() - self._initial_runs)
-                if wants[key].due is None and self._can_claim(key)
+                for key in sorted(required.keys() - self._initial_jobs)
+                if required[key].due is None and self._can_claim(key)
             ]
             if not claimable:
                 return
             for key in claimable:
-                run = Run(key, 1, self._rules.holder.epoch)
-                self._carried[key] = run
+                job = Run(key, 1, self._options.holder.epoch)
+                self._carried[key] = job
                 stock = steps.stock_to_begin(self._view, key, self._context.warehouses)
                 if any(stream not in self._context.stock for stream in stock):
-                    self._deferred.append(run)
+                    self._deferred.append(job)
                 else:
-                    self.begin(run)
+                    self.begin(job)
 
     def _can_claim(self, key: RunKey) -> bool:
-        claimable = key.step in self._rules.steps and key not in self._carried and key not in self._left_for_others
-        if claimable and not self._rules.has_capacity(key.step):
+        claimable = key.step in self._options.steps and key not in self._carried and key not in self._left_for_others
+        if claimable and not self._options.has_capacity(key.step):
             self._left_for_others.add(key)
             return False
         return claimable
 
     def result(self, inputs: Inputs) -> AdvanceResult:
-        wanted, runs = self._current().desired_runs, inputs.runs()
-        touched = {run.key: run for run in runs}
-        self._fail_runs_without_progress(touched, wanted)
-        settled = [self._disposition(run, wanted) for run in touched.values()]
-        waiting = [*self._current().expedited(self._initial_runs), *self._waiting_for_freed_stock()]
-        before = self._initial_runs
-        deferred = {run.key for run in self._deferred}
-        carried = {key for key in self._carried if key in wanted and (key in self._calls or key in deferred)}
-        new_runs = sorted(desired for key, desired in wanted.items() if key not in before and key not in touched)
+        required, jobs = self._current().desired_runs, inputs.runs()
+        touched = {job.key: job for job in jobs}
+        self._fail_jobs_without_progress(touched, required)
+        settled = [self._disposition(job, required) for job in touched.values()]
+        waiting = [*self._current().expedited(self._initial_jobs), *self._waiting_for_freed_stock()]
+        before = self._initial_jobs
+        deferred = {job.key for job in self._deferred}
+        carried = {key for key in self._carried if key in required and (key in self._calls or key in deferred)}
+        new_jobs = sorted(desired for key, desired in required.items() if key not in before and key not in touched)
         owned = {*touched, *carried}
         unit = AppendRequest(
             lock=self._view.order_id,
             expected=self._expected,
             events=self._events,
-            meta=self._meta(runs[0]),
+            meta=self._meta(jobs[0]),
             settled=settled,
-            wanted=new_runs,
+            wanted=new_jobs,
             carried=frozenset(carried),
-            dropped=sorted(key for key in before if key not in wanted and key not in touched),
+            dropped=sorted(key for key in before if key not in required and key not in touched),
             due_now=waiting,
         )
         return AdvanceResult(
             append_request=unit,
             order=self._current(),
             follow_ups=self._carried,
-            calls=tuple(call for key, call in self._calls.items() if key in wanted and key in owned),
-            deferred=tuple(run for run in self._deferred if run.key in carried),
-            finished=tuple(run.key for run in settled if run.state != "running"),
+            calls=tuple(call for key, call in self._calls.items() if key in required and key in owned),
+            deferred=tuple(job for job in self._deferred if job.key in carried),
+            finished=tuple(job.key for job in settled if job.state != "running"),
             wake_ups=(
                 *(
                     (desired.key.step, desired.key.order_id)
-                    for desired in new_runs
+                    for desired in new_jobs
                     if desired.key not in carried and desired.due is None
                 ),
                 *((Step.ALLOCATE, order_id) for order_id in waiting),
             ),
         )
 
-    def _fail_runs_without_progress(self, touched: Mapping[RunKey, Run], wanted: Collection[RunKey]) -> None:
-        """Fail runs that did nothing but are still required, because they would repeat forever."""
-        for key, run in touched.items():
-            if key in wanted and not (key in self._calls or key in self._rescheduled or key in self._failures):
-                self._handle_error(run, Poison(f"{key} made no progress"))
+    def _fail_jobs_without_progress(self, touched: Mapping[RunKey, Run], required: Collection[RunKey]) -> None:
+        """Fail jobs that did nothing but are still required, because they would repeat forever."""
+        for key, job in touched.items():
+            if key in required and not (key in self._calls or key in self._rescheduled or key in self._failures):
+                self._handle_error(job, Poison(f"{key} made no progress"))
 
     def _waiting_for_freed_stock(self) -> list[str]:
         """Return other orders that can use the stock just released, longest waiting first for each SKU."""
@@ -274,28 +274,28 @@ class _OrderRunner:
             self._loaded = LoadedOrder.of(self._view, self._context.policy, self._traceparent)
         return self._loaded
 
-    def _attempt(self, run: Run, step: Callable[[], StepResult]) -> None:
+    def _attempt(self, job: Run, step: Callable[[], StepResult]) -> None:
         stock = self._context.stock.savepoint()
         try:
-            reach("in_turn", run.key.order_id)
+            reach("in_turn", job.key.order_id)
             step_result = step()
         except Exception as error:  # noqa: BLE001 - every step failure becomes a retry or a dead letter here
             self._context.stock.roll_back(stock)
-            self._handle_error(run, error)
+            self._handle_error(job, error)
             return
-        if step_result.failed and run.key in self._carried:
+        if step_result.failed and job.key in self._carried:
             return  # it runs again from its queue row, which can become a dead letter
         self._apply(step_result)
         if step_result.failed:
-            self._give_up(run, GiveUp(reason=step_result.failed))
+            self._give_up(job, GiveUp(reason=step_result.failed))
             return
         if step_result.request is not None:
-            inquire = step_result.inquire or run.attempts > 1 or run.crashes > 0
-            self._calls[run.key] = Call(
-                run, step_result.request, inquire, step_result.may_resend, step_result.resend_within, self._traceparent
+            inquire = step_result.inquire or job.attempts > 1 or job.crashes > 0
+            self._calls[job.key] = Call(
+                job, step_result.request, inquire, step_result.may_resend, step_result.resend_within, self._traceparent
             )
         elif step_result.again_after is not None:
-            self._rescheduled[run.key] = step_result
+            self._rescheduled[job.key] = step_result
 
     def _apply(self, step_result: StepResult) -> None:
         written: dict[str, int] = {}
@@ -312,42 +312,42 @@ class _OrderRunner:
         if step_result.changes:
             self._loaded = None
 
-    def _handle_error(self, run: Run, error: Exception) -> None:
-        if run.key in self._carried:
+    def _handle_error(self, job: Run, error: Exception) -> None:
+        if job.key in self._carried:
             return  # its row is inserted as ready; the failure counts once a worker claims it
-        decision = self._rules.retry_decider.decide(error, run, self._context.now)
+        decision = self._options.retry_decider.decide(error, job, self._context.now)
         if isinstance(decision, GiveUp):
-            self._give_up(run, decision)
+            self._give_up(job, decision)
             return
         if decision.unknown:
-            self._apply(steps.record_unknown_outcome(self._view, run, decision.reason, self._context.now))
-        self._failures[run.key] = decision
+            self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
+        self._failures[job.key] = decision
 
-    def _give_up(self, run: Run, decision: GiveUp) -> None:
+    def _give_up(self, job: Run, decision: GiveUp) -> None:
         if decision.unknown:
-            self._apply(steps.record_unknown_outcome(self._view, run, decision.reason, self._context.now))
-        self._apply(self._step_failed(run, decision))
-        self._failures[run.key] = decision
+            self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
+        self._apply(self._step_failed(job, decision))
+        self._failures[job.key] = decision
 
-    def _step_failed(self, run: Run, decision: GiveUp) -> StepResult:
-        key = run.key
+    def _step_failed(self, job: Run, decision: GiveUp) -> StepResult:
+        key = job.key
         failed = StepFailed(
             step=key.step,
             part=key.part,
             ordinal=key.ordinal,
-            attempts=run.attempts,
+            attempts=job.attempts,
             reason=decision.reason,
             at=self._context.now,
-            unknown=decision.unknown or steps.may_have_taken_effect(self._view, run),
+            unknown=decision.unknown or steps.may_have_taken_effect(self._view, job),
         )
         return StepResult(changes=((processes.process_stream(key.order_id), (failed,)),))
 
-    def _disposition(self, run: Run, wanted: Collection[RunKey]) -> RunDisposition:
-        key, epoch = run.key, run.epoch
+    def _disposition(self, job: Run, required: Collection[RunKey]) -> RunDisposition:
+        key, epoch = job.key, job.epoch
         decision = self._failures.get(key)
         if decision is not None:
-            return failure_disposition(decision, run)
-        if key not in wanted:
+            return failure_disposition(decision, job)
+        if key not in required:
             return RunDisposition(key=key, epoch=epoch, state="done")
         if key in self._calls:
             return RunDisposition(key=key, epoch=epoch, state="running")
@@ -363,5 +363,5 @@ class _OrderRunner:
             command_id=f"{key}@{cause.epoch}",
             causation_id=key,
             correlation_id=self._view.order_id,
-            actor=self._rules.actor,
+            actor=self._options.actor,
         )

@@ -1,12 +1,13 @@
-"""Decide whether and when to retry a failed job. Attempts are counted in the database, and no other layer retries jobs.
+"""Decide whether and when to retry a failed job.
 
-Backoff is exponential with full jitter, so workers that fail together do not retry together. If an external service
-sends a Retry-After value, that is the minimum delay.
+Attempts are counted in the database, and no other layer retries jobs. Backoff is exponential with full jitter, so
+workers that fail together do not retry together. If an external service sends a Retry-After value, that is the minimum
+delay.
 
 A failure does not count toward the job's retry limit in these cases:
 
 - The service was unreachable or rate-limited the call.
-- The retry budget, which caps retries across jobs, is used up.
+- The worker postpones the retry because it is already retrying too many calls to that service.
 - The service's circuit breaker has tripped, and calls for other orders are failing too.
 """
 
@@ -55,7 +56,7 @@ class Retry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GiveUp:
-    """Dead-letter the run. `unknown` records that the external service may have executed the request."""
+    """Dead-letter the job. `unknown` records that the external service may have executed the request."""
 
     reason: str
     unknown: bool = False
@@ -81,10 +82,10 @@ class RetryPolicy:
         floor = min(max(at_least_s or 0.0, MIN_DELAY_S), MAX_RETRY_AFTER_S)
         return timedelta(seconds=floor + ceiling * random())
 
-    def is_exhausted(self, run: Run, now: datetime) -> bool:
-        """Return whether the run has exhausted its attempts or passed its deadline."""
-        age_s = (now - run.failing_since).total_seconds() if run.failing_since else 0.0
-        return run.attempts >= self.attempts or age_s > self.deadline_s
+    def is_exhausted(self, job: Run, now: datetime) -> bool:
+        """Return whether the job has exhausted its attempts or passed its deadline."""
+        age_s = (now - job.failing_since).total_seconds() if job.failing_since else 0.0
+        return job.attempts >= self.attempts or age_s > self.deadline_s
 
 
 class Retries(Protocol):
@@ -113,7 +114,7 @@ def unlimited(dependency: str) -> bool:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryDecider:
-    """Decide whether to retry or dead-letter a failed run.
+    """Decide whether to retry or dead-letter a failed job.
 
     `unhealthy` lists services whose circuit breakers are not closed. `outliers` lists (service, order ID) pairs for
     orders that fail while others succeed. `may_retry` checks the retry budget.
@@ -125,50 +126,50 @@ class RetryDecider:
     outliers: frozenset[tuple[str, str]] = frozenset()
     may_retry: Callable[[str], bool] = unlimited
 
-    def decide(self, error: Exception, run: Run, now: datetime) -> Retry | GiveUp:
-        """Return when to retry the run, or `GiveUp` if it needs an operator."""
+    def decide(self, error: Exception, job: Run, now: datetime) -> Retry | GiveUp:
+        """Return when to retry the job, or `GiveUp` if it needs an operator."""
         if isinstance(error, (Poison, CommandRefused)):
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
         if isinstance(error, (BreakerOpen, RateLimited, StepPaused)):
-            return self._postpone(error, run)
+            return self._postpone(error, job)
         if isinstance(error, OutcomeUnknown) and error.may_duplicate:
-            return self._repeat_once(error, run, now)
-        dependency = DEPENDENCY.get(run.key.step, "")
-        is_outlier = (dependency, run.key.order_id) in self.outliers
+            return self._repeat_once(error, job, now)
+        dependency = DEPENDENCY.get(job.key.step, "")
+        is_outlier = (dependency, job.key.order_id) in self.outliers
         remembered = isinstance(error, OutcomeUnknown) and error.remembered
         during_outage = dependency in self.unhealthy and not is_outlier and not remembered
         exempt = isinstance(error, Unavailable) or during_outage
-        if not exempt and self.retries.of(run.key.step).is_exhausted(run, now):
+        if not exempt and self.retries.of(job.key.step).is_exhausted(job, now):
             return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
-        return self._retry(error, run, counts=not exempt)
+        return self._retry(error, job, counts=not exempt)
 
-    def crashed(self, run: Run) -> GiveUp | None:
-        """Give up on a run that has crashed too many workers. Its external call may have taken effect."""
-        if run.crashes <= MAX_CRASHES:
+    def crashed(self, job: Run) -> GiveUp | None:
+        """Give up on a job that has crashed too many workers. Its external call may have taken effect."""
+        if job.crashes <= MAX_CRASHES:
             return None
-        reason = f"workers crashed while processing this run, {run.crashes} times in a row"
-        return GiveUp(reason=reason, unknown=run.key.step in DEPENDENCY)
+        reason = f"workers crashed while processing this job, {job.crashes} times in a row"
+        return GiveUp(reason=reason, unknown=job.key.step in DEPENDENCY)
 
-    def _repeat_once(self, error: OutcomeUnknown, run: Run, now: datetime) -> Retry | GiveUp:
+    def _repeat_once(self, error: OutcomeUnknown, job: Run, now: datetime) -> Retry | GiveUp:
         """Retry only a first attempt, and count it even during an outage: every attempt may deliver a copy."""
-        policy = self.retries.of(run.key.step)
-        if run.attempts > 1 or policy.is_exhausted(run, now):
+        policy = self.retries.of(job.key.step)
+        if job.attempts > 1 or policy.is_exhausted(job, now):
             return GiveUp(reason=_describe(error), unknown=True)
         return Retry(due_in=policy.wait(1, self.random), keep_attempt=True, unknown=True, reason=_describe(error))
 
-    def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, run: Run) -> Retry:
-        """Delay the run without counting an attempt: nothing was executed, and the cause is not specific to it."""
+    def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, job: Run) -> Retry:
+        """Delay the job without counting an attempt: nothing was executed, and the cause is not specific to it."""
         if isinstance(error, BreakerOpen):
             wait, parked_on = timedelta(0), error.dependency
         elif isinstance(error, StepPaused):
             wait, parked_on = timedelta(0), ""
         else:
-            wait, parked_on = self.retries.of(run.key.step).wait(1, self.random, error.retry_after_s), ""
+            wait, parked_on = self.retries.of(job.key.step).wait(1, self.random, error.retry_after_s), ""
         return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_describe(error), parked_on=parked_on)
 
-    def _retry(self, error: Exception, run: Run, *, counts: bool) -> Retry:
-        policy, dependency = self.retries.of(run.key.step), DEPENDENCY.get(run.key.step)
-        attempts = min(run.attempts, 4) if isinstance(error, Unavailable) else run.attempts
+    def _retry(self, error: Exception, job: Run, *, counts: bool) -> Retry:
+        policy, dependency = self.retries.of(job.key.step), DEPENDENCY.get(job.key.step)
+        attempts = min(job.attempts, 4) if isinstance(error, Unavailable) else job.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
         if dependency is not None and dependency not in self.unhealthy and not self.may_retry(dependency):
             counts = False

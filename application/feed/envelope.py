@@ -1,7 +1,7 @@
 """Convert stored events to the format that external consumers receive.
 
-The conversion decodes IDs to their originally submitted form. The result has no readable personal data or payment
-tokens.
+Order IDs and SKUs are stored in an escaped form, so the conversion restores their original text. The result has no
+readable personal data or payment tokens.
 """
 
 from collections.abc import Callable
@@ -26,7 +26,7 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
     """An event with its position, time and subject. Order IDs and SKUs are as the shop wrote them, also in `event`.
 
     Personal data stays encrypted. Payment tokens, and personal data and notes that were stored unencrypted, are
-    replaced by `[redacted]`. Idempotency keys are unchanged, so that they match the provider's records.
+    replaced by `[redacted]`. Idempotency keys are unchanged, so that they match external services' records.
     """
 
     position: int

@@ -29,7 +29,10 @@ def read_pages(feed: EventFeed, matching: EventFilter, *, after: int = 0, follow
         deadline = time.monotonic() + COMMIT_TIMEOUT_S
         while (page := feed.read(matching, after, None if follow else head)).position == after:
             if not follow and time.monotonic() > deadline:
-                raise StoreUnavailable(f"an open transaction is blocking the events after position {after}")
+                raise StoreUnavailable(
+                    f"an open transaction is blocking the events after position {after}; "
+                    "try again after that database transaction ends"
+                )
             yield page
             time.sleep(POLL_INTERVAL_S)
         after = page.position

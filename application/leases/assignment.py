@@ -1,11 +1,8 @@
-"""Decide which partitions of a projection each process should own, so that the work is divided evenly.
+"""Decide which partitions of work each process should own, so that the work is divided evenly.
 
-Each process computes its quota of partitions from the number of processes and its own position among them. It releases
-partitions above the quota and takes unowned partitions until it reaches the quota. The processes do not need to
-communicate, and few partitions change owner when a process starts or stops.
-
-A partition is named `PROJECTION` or `PROJECTION/NUMBER`. Partitions with the same number cover the same events, so they
-go to one process where possible, which then reads those events only once.
+Each process computes its own quota of partitions, without communicating with the others. It releases partitions above
+the quota and takes unowned partitions until it reaches the quota. Few partitions change owner when a process starts or
+stops.
 """
 
 from collections import Counter
@@ -30,7 +27,11 @@ def quota(names: int, members: int, rank: int) -> int:
 def plan_rebalance(
     *, names: Collection[str], mine: AbstractSet[str], free: Collection[str], rank: int, members: int
 ) -> RebalancePlan:
-    """Compute one member's changes. It may still own partitions that no longer exist; those are released."""
+    """Compute one member's changes. It may still own partitions that no longer exist; those are released.
+
+    A partition is named `PROJECTION` or `PROJECTION/NUMBER`. Partitions with the same number cover the same events, so
+    they go to one process where possible, which then reads those events only once.
+    """
     owned = mine & set(names)
     target = quota(len(names), members, rank)
     count_by_number = Counter(map(partition_number, owned))

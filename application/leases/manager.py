@@ -122,7 +122,7 @@ class LeaseManager:
         self._log = log
         self._clock = clock
         self._lock = threading.RLock()
-        self._holder: LeaseOwner | None = None
+        self._owner: LeaseOwner | None = None
         self._held: dict[int, Lease] = {}
         self._lost: list[tuple[float, Lease]] = []
         self._renewed_at = float("-inf")
@@ -151,9 +151,9 @@ class LeaseManager:
 
     def take(self, name: str, *, outside: bool = False, on_lost: Callable[[], object] = lambda: None) -> Lease | None:
         """Acquire a lease, or return None if it is taken. The caller must `release` it. Raises `StoreUnavailable`."""
-        holder = self._ensure_registered()
+        owner = self._ensure_registered()
         requested_at = self._clock()
-        grant = self.table.acquire(name, holder, self.time, outside=outside)
+        grant = self.table.acquire(name, owner, self.time, outside=outside)
         if grant is None:
             return None
         lease = Lease(grant, self.table, self._clock, on_lost, self._log)
@@ -182,13 +182,13 @@ class LeaseManager:
         """Release all leases and deregister as a lease owner."""
         self._stop.set()
         with self._lock:
-            holder, self._holder = self._holder, None
+            owner, self._owner = self._owner, None
             held, self._held = list(self._held.values()), {}
         for lease in held:
             lease.end()
-        if holder is not None:
+        if owner is not None:
             with suppress(StoreUnavailable):
-                self.table.unregister(holder)
+                self.table.unregister(owner)
         if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(1.0)
 
@@ -214,39 +214,39 @@ class LeaseManager:
         if self._stop.is_set():
             raise StoreUnavailable("cannot acquire a lease: the lease manager is closed")
         with self._lock:
-            if self._holder is not None and not self.table.is_connected(self._holder):
-                self._renew(self._holder)  # the server may have sent a notice without disconnecting
-            if self._holder is not None and not self.table.is_connected(self._holder):
+            if self._owner is not None and not self.table.is_connected(self._owner):
+                self._renew(self._owner)  # the server may have sent a notice without disconnecting
+            if self._owner is not None and not self.table.is_connected(self._owner):
                 self._lose_all()
-            if self._holder is None:
+            if self._owner is None:
                 requested_at = self._clock()
-                self._holder = self.table.register(self._name, self.time)
+                self._owner = self.table.register(self._name, self.time)
                 self._renewed_at = requested_at
             if self._thread is None:
                 self._thread = threading.Thread(target=self._renewal_loop, name="leases", daemon=True)
                 self._thread.start()
-            return self._holder
+            return self._owner
 
     def _renewal_loop(self) -> None:
         renew_interval_s = self.time.total_seconds() / 3
         while not self._stop.wait(min(POLL_INTERVAL_S, renew_interval_s)):
-            holder = self._holder
-            if holder is None:
+            owner = self._owner
+            if owner is None:
                 continue
-            if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_connected(holder):
+            if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_connected(owner):
                 try:
-                    self._renew(holder)
+                    self._renew(owner)
                 except Exception:  # noqa: BLE001 - the renewal thread must survive any error
                     self._log.exception("leases not renewed")
             self._lose_untrusted()
             self._release_lost()
 
-    def _renew(self, holder: LeaseOwner) -> None:
+    def _renew(self, owner: LeaseOwner) -> None:
         """Renew all leases. A lease acquired during the request is not lost just because the response omits it."""
         before = list(self._held.values())
         requested_at = self._clock()
         try:
-            renewed_epochs = self.table.renew(holder, self.time)
+            renewed_epochs = self.table.renew(owner, self.time)
         except StoreUnavailable as error:
             self._failures += 1
             if self._failures == 1:
@@ -254,7 +254,7 @@ class LeaseManager:
             return
         self._failures = 0
         with self._lock:
-            if holder is not self._holder:
+            if owner is not self._owner:
                 return
             if renewed_epochs is None:
                 self._lose_all()
@@ -273,11 +273,11 @@ class LeaseManager:
                     self._lose(lease)
 
     def _lose_all(self) -> None:
-        holder, self._holder = self._holder, None
+        owner, self._owner = self._owner, None
         for lease in list(self._held.values()):
             self._lose(lease)
-        if holder is not None:
-            self.table.abandon(holder)
+        if owner is not None:
+            self.table.abandon(owner)
 
     def _lose(self, lease: Lease) -> None:
         if self._held.pop(lease.epoch, None) is not None:

@@ -1,4 +1,4 @@
-"""The port for event serialization."""
+"""Interface for serializing events to JSON and deserializing them."""
 
 from typing import Any, Protocol
 

@@ -1,4 +1,4 @@
-"""The port for dead-letter storage, with its record and filter types.
+"""Interface for storing dead letters, with its record and filter types.
 
 A dead letter is a failed job or a rejected message. It is stored as a row with its state, last error and body. When an
 operator acts on it, one transaction updates the row and records an event. For a job, the event belongs to the job's
@@ -26,7 +26,7 @@ UNREADABLE_LIMIT = 64 * 1024
 class DeadLetterState(StrEnum):
     """The state of a dead letter.
 
-    `open` awaits an operator, and `obsolete` means that the order no longer needs the run. The other states result from
+    `open` awaits an operator, and `obsolete` means that the order no longer needs the job. The other states result from
     operator actions.
     """
 
@@ -139,34 +139,34 @@ class Filter:
     terms: tuple[FilterTerm, ...] = ()
 
 
-def dead_letter(letter: DeadLetterRecord) -> DeadLetter:
+def dead_letter(record: DeadLetterRecord) -> DeadLetter:
     """Flatten a record into plain columns, for tests and audits."""
-    order_id, step, part, ordinal = letter.run or (None, None, None, None)
+    order_id, step, part, ordinal = record.run or (None, None, None, None)
     return DeadLetter(
-        id=letter.id,
-        kind=letter.kind,
+        id=record.id,
+        kind=record.kind,
         order_id=order_id,
         step=step,
         part=part,
         ordinal=ordinal,
-        attempts=letter.attempts,
-        reason=letter.reason,
-        origin=letter.origin,
-        body=letter.body,
-        first_tried_at=letter.first_tried_at,
-        died_at=letter.died_at,
+        attempts=record.attempts,
+        reason=record.reason,
+        origin=record.origin,
+        body=record.body,
+        first_tried_at=record.first_tried_at,
+        died_at=record.died_at,
     )
 
 
-def matches(criteria: Filter, letter: DeadLetterRecord) -> bool:
+def matches(criteria: Filter, record: DeadLetterRecord) -> bool:
     """Return whether the dead letter satisfies every condition."""
-    return all(_term_matches(term, letter) for term in criteria.terms)
+    return all(_term_matches(term, record) for term in criteria.terms)
 
 
-def _term_matches(term: FilterTerm, letter: DeadLetterRecord) -> bool:
+def _term_matches(term: FilterTerm, record: DeadLetterRecord) -> bool:
     if term.field in {"since", "until"}:
-        return (letter.died_at >= term.values[0]) is (term.field == "since")  # type: ignore[operator] # a time
-    value = _FIELD_GETTERS[term.field](letter)
+        return (record.died_at >= term.values[0]) is (term.field == "since")  # type: ignore[operator] # a time
+    value = _FIELD_GETTERS[term.field](record)
     if term.within:
         found = any(str(substring).lower() in str(value or "").lower() for substring in term.values)
     else:
@@ -175,15 +175,15 @@ def _term_matches(term: FilterTerm, letter: DeadLetterRecord) -> bool:
 
 
 _FIELD_GETTERS: Mapping[str, Callable[[DeadLetterRecord], object]] = {
-    "id": lambda letter: letter.id,
-    "kind": lambda letter: letter.kind,
-    "state": lambda letter: letter.state.value,
-    "step": lambda letter: letter.run.step.value if letter.run else None,
-    "order": lambda letter: letter.run.order_id if letter.run else None,
-    "reason": lambda letter: letter.reason,
-    "cause": lambda letter: letter.cause,
-    "group": lambda letter: letter.group,
-    "queue": lambda letter: letter.origin,
+    "id": lambda record: record.id,
+    "kind": lambda record: record.kind,
+    "state": lambda record: record.state.value,
+    "step": lambda record: record.run.step.value if record.run else None,
+    "order": lambda record: record.run.order_id if record.run else None,
+    "reason": lambda record: record.reason,
+    "cause": lambda record: record.cause,
+    "group": lambda record: record.group,
+    "queue": lambda record: record.origin,
 }
 
 

@@ -1,4 +1,4 @@
-"""Ports for per-customer encryption of personal data."""
+"""Interfaces for per-customer encryption of personal data."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
@@ -30,7 +30,7 @@ class CustomerKey(Protocol):
 
 
 class Decryptor(Protocol):
-    """Decrypts personal data. `unread` is shown in place of unreadable data."""
+    """Decrypts personal data. `placeholder` is shown in place of unreadable data."""
 
     placeholder: str
 

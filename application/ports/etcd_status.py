@@ -8,8 +8,8 @@ from dataclasses import dataclass
 class MemberStatus:
     """The status of one cluster member.
 
-    `trouble` is the error if the member did not respond. `leader` is the leader's ID, or empty if unknown. `tells` is
-    False if the member responds but does not let the configured user read its status.
+    `error` is set if the member did not respond. `leader` is the leader's ID, or empty if unknown.
+    `status_visible` is False if the member responds but does not let the configured user read its status.
     """
 
     address: str
@@ -25,7 +25,7 @@ class MemberStatus:
 class ClusterStatus:
     """The status of all members listed in the URL.
 
-    `disagrees` is the error if no quorum responded. `alarms` is None if the user may not read alarms.
+    `quorum_error` is set if no quorum responded. `alarms` is None if the user may not read alarms.
     """
 
     members: Sequence[MemberStatus]

@@ -1,4 +1,4 @@
-"""The port for filtered reads of the event log and for the checkpoints of subscriptions."""
+"""Interface for reading filtered events from the event log and for saving how far each subscriber has read."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

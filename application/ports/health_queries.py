@@ -1,4 +1,4 @@
-"""Read-only ports for health checks, and their result types."""
+"""Interfaces and result types for the read-only database and broker queries that health checks use."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
@@ -50,9 +50,9 @@ class JobCounts(NamedTuple):
 
 
 class PlanningBacklog(NamedTuple):
-    """Orders that are ready for fulfillment planning.
+    """Orders that are ready for stock allocation.
 
-    `planned_s` is the age of the newest plan, or None if there is no recent one. `held` counts the orders claimed by
+    `planned_s` is the age of the newest allocation, or None if none is recent. `held` counts the orders claimed by
     workers, and `holder` names one of those workers. `long` lists the orders that have waited at least a minute, oldest
     first.
     """
@@ -86,7 +86,7 @@ class OpenAuthorization(NamedTuple):
 
 
 class ServiceHealth(NamedTuple):
-    """The health of a separately configured service. `trouble` is the error, or empty if the service works."""
+    """The health of a separately configured service. `error` is empty if the service works."""
 
     name: str
     choice: str

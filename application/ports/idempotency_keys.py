@@ -1,4 +1,4 @@
-"""The port that remembers API requests by idempotency key."""
+"""Interface for storing the results of API requests by idempotency key, so that clients can retry safely."""
 
 from typing import Protocol
 

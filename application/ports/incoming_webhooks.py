@@ -1,7 +1,7 @@
-"""Types for incoming webhooks from external services.
+"""Data types for incoming webhooks from external services.
 
-A webhook never changes an order directly. It only makes a worker ask the service for the current status sooner, so a
-lost one only causes a delay.
+A webhook never changes an order directly. It only prompts a worker to ask the service for the current status. Workers
+also poll for that status, so a lost webhook only delays the update.
 """
 
 from datetime import datetime

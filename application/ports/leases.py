@@ -1,4 +1,4 @@
-"""The port for leases: time-limited exclusive ownership of a named resource, with fencing tokens.
+"""Interface for leases: time-limited exclusive ownership of a named resource, with fencing tokens.
 
 A lease becomes free when its owner releases it, when it expires by the store's clock, or when its owner is known to be
 dead. Each acquisition gets a higher fencing token (`epoch`); tokens are never reused.

@@ -1,8 +1,8 @@
-"""Ports for publishing to and consuming from a message broker.
+"""Interfaces for publishing to and consuming from a message broker.
 
-Pipeline messages only signal that jobs are ready, so a lost, duplicated, late or reordered one costs some work but
-never loses an order. The ports therefore guarantee only that the broker has accepted a message when `publish` returns,
-and that unacknowledged messages are redelivered.
+The interfaces make two guarantees: the broker has accepted a message when `publish` returns, and it redelivers
+unacknowledged messages. Jobs are stored in the database, and messages to workers only announce them. A lost,
+duplicated, late or reordered announcement therefore never loses an order.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Ports for storing and sending outgoing webhooks."""
+"""Interfaces for storing and sending outgoing webhooks."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -11,7 +11,7 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InstallationRecord:
-    """The installation's ID, and what releases without an ID or bindings left behind. It does not change at runtime.
+    """The installation's ID, and payment data recorded during an upgrade. It does not change at runtime.
 
     `legacy_keys` are the idempotency keys of the operations that were open during the upgrade. `shared_payments` gives
     the owner of each payment that several orders were already using.
@@ -23,7 +23,7 @@ class InstallationRecord:
 
 
 class PaymentBindings(Protocol):
-    """Order IDs are encoded. All methods are thread-safe and may raise `StoreUnavailable`."""
+    """Maps payments to encoded order IDs. All methods are thread-safe and may raise `StoreUnavailable`."""
 
     def orders_of(self, payments: Sequence[str]) -> Mapping[str, str]:
         """Return the order of each payment that is bound."""

@@ -1,4 +1,4 @@
-"""The port for runtime settings, stored as one versioned document that all processes share.
+"""Interface for runtime settings, stored as one versioned document that all processes share.
 
 The document holds only overrides; other settings keep their startup values. Each change replaces the whole document
 under the next version, records its author and reason, and stays in the history permanently. A rollback is a new change

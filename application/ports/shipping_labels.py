@@ -1,4 +1,7 @@
-"""Ports for the label data outside the event log. Both tables use the idempotency key of the label request."""
+"""Interfaces for storing shipping label files and the shipment IDs that a carrier assigns.
+
+Both are stored outside the event log, under the idempotency key of the request that bought the label.
+"""
 
 from typing import NamedTuple, Protocol
 
@@ -24,7 +27,7 @@ class LabelFiles(Protocol):
 
 
 class CarrierShipments(Protocol):
-    """Records which shipment at the provider belongs to a label request, for providers without idempotency keys."""
+    """Records the carrier's shipment ID for each label request, for carrier APIs without idempotency keys."""
 
     def bind(self, key: str, shipment_id: str) -> str:
         """Commit the shipment for this key, unless the key already has one. Return the key's shipment."""

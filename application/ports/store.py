@@ -1,4 +1,4 @@
-"""Ports for the event store and the job queue, which are updated in one transaction.
+"""Interfaces for the event store and the job queue, which are updated in one transaction.
 
 An `AppendRequest` atomically stores new events, completes jobs and schedules further jobs. The store rejects it if an
 event stream has changed since the caller read it, or if another worker has taken over one of the jobs. `append` sends
@@ -19,7 +19,7 @@ NO_STREAM = 0
 
 
 class Meta(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
-    """Event metadata. `causation_id` identifies the run or command, and `correlation_id` the order."""
+    """Event metadata. `causation_id` identifies the job or command, and `correlation_id` the order."""
 
     command_id: str
     causation_id: str = ""
@@ -43,14 +43,14 @@ class RecordedEvent(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class RunDisposition(Struct, frozen=True, kw_only=True):
-    """The next state of a run that was claimed with the fencing token `epoch`.
+    """The next state of a job that was claimed with the fencing token `epoch`.
 
-    - `ready`: retry after `due_in`. If `keep_attempt` is False, the attempt is not counted. With `parked_on`, the run
+    - `ready`: retry after `due_in`. If `keep_attempt` is False, the attempt is not counted. With `parked_on`, the job
       waits for that external service; its due time is unchanged and the attempt is not counted.
     - `answered`: poll the service again after `due_in`, with the attempt count reset.
-    - `dead`: dead-letter the run, with `error` as the reason.
+    - `dead`: dead-letter the job, with `error` as the reason.
     - `running`: change nothing, but verify the fencing token.
-    - `done`: the run has finished.
+    - `done`: the job has finished.
     """
 
     key: RunKey
@@ -68,11 +68,11 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     - `lock`: the consistency key. Requests with the same key are serialized.
     - `expected`: the prior version of every stream that was read or written.
     - `events`: (stream, event) pairs in append order.
-    - `settled`: the next states of claimed runs. Their fencing tokens deduplicate the request; if there are none, the
+    - `settled`: the next states of claimed jobs. Their fencing tokens deduplicate the request; if there are none, the
       command ID does.
-    - `wanted`: runs to enqueue. Those also in `carried` are inserted as already claimed by the caller.
-    - `due_now`: orders whose waiting `allocate` runs become due because stock arrived.
-    - `revived`: dead runs that an operator retries. They become due now, with attempt and crash counts reset.
+    - `wanted`: jobs to enqueue. Those also in `carried` are inserted as already claimed by the caller.
+    - `due_now`: orders whose waiting `allocate` jobs become due because stock arrived.
+    - `revived`: dead jobs that an operator retries. They become due now, with attempt and crash counts reset.
     """
 
     lock: str
@@ -89,7 +89,7 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     def is_noop(self) -> bool:
         """Return True if the request would change nothing."""
         changes = self.events or self.wanted or self.dropped or self.due_now or self.revived
-        return not changes and all(run.state == "running" for run in self.settled)
+        return not changes and all(job.state == "running" for job in self.settled)
 
 
 def find_duplicates(requests: Sequence[AppendRequest]) -> dict[int, int]:
@@ -109,7 +109,7 @@ class AppendResult(Struct, frozen=True, kw_only=True):
     - `repeated`: the command had already been applied, so nothing was appended.
     - `conflict`: `stream` is at version `current` instead of `expected`, or a request that this one depends on was
       rejected.
-    - `fenced`: the caller no longer owns one of the runs, so nothing was written.
+    - `fenced`: the caller no longer owns one of the jobs, so nothing was written.
     """
 
     outcome: Literal["appended", "repeated", "conflict", "fenced"]
@@ -119,7 +119,7 @@ class AppendResult(Struct, frozen=True, kw_only=True):
 
 
 class LeaseOwner(Struct, frozen=True, kw_only=True):
-    """A lease owner. `id` is unique per process start; `epoch` is the fencing token of runs it enqueues for itself."""
+    """A lease owner. `id` is unique per process start; `epoch` is the fencing token of jobs it enqueues for itself."""
 
     id: int
     epoch: int
@@ -214,58 +214,58 @@ class Transaction(Protocol):
 
 
 class StockTransaction(Transaction, Protocol):
-    """A transaction that can also change when backordered orders are replanned."""
+    """A transaction that can also change when stock allocation is retried for backordered orders."""
 
     def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
-        """Make these orders' `allocate` runs due after `delay`, except those already due, running or dead-lettered."""
+        """Make these orders' `allocate` jobs due after `delay`, except those already due, running or dead-lettered."""
         ...
 
 
 class JobQueue(Protocol):
-    """The job queue: step runs that are scheduled, due, running or dead-lettered."""
+    """The job queue: jobs that are scheduled, due, running or dead-lettered."""
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
-        """Claim the due runs of these orders. The attempt is counted at claim time."""
+        """Claim the due jobs of these orders. The attempt is counted at claim time."""
         ...
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
-        """Claim overdue runs of any order that no worker has picked up."""
+        """Claim overdue jobs of any order that no worker has picked up."""
         ...
 
     def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
-        """Claim due runs, oldest first, even if a wake-up was recently sent for them."""
+        """Claim due jobs, oldest first, even if a wake-up was recently sent for them."""
         ...
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Run | None:
-        """Claim one suspected poison run, whose last two owners both crashed. Other claim methods skip such runs."""
+        """Claim one suspected poison job, whose last two owners both crashed. Other claim methods skip such jobs."""
         ...
 
     def has_overdue_suspects(self, steps: Sequence[Step], patience: timedelta) -> bool:
-        """Return whether a suspected poison run of these steps has been due for the given time."""
+        """Return whether a suspected poison job of these steps has been due for the given time."""
         ...
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
-        """Restore the attempts that these steps lost to an outage since `since`. Return the number of runs."""
+        """Restore the attempts that these steps lost to an outage since `since`. Return the number of jobs."""
         ...
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        """Exclude an outage's duration from the age of failures that preceded it. Return the number of runs."""
+        """Exclude an outage's duration from the age of failures that preceded it. Return the number of jobs."""
         ...
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
-        """Return (step, order ID) pairs for due, unclaimed runs that need a wake-up, optionally by partition.
+        """Return (step, order ID) pairs for due, unclaimed jobs that need a wake-up, optionally by partition.
 
-        A returned run is skipped by later calls for a while.
+        A returned job is skipped by later calls for a while.
         """
         ...
 
     def requeue_orphans(self, *, thorough: bool = False) -> int:
-        """Requeue the runs of dead lease owners and return their number.
+        """Requeue the jobs of dead lease owners and return their number.
 
-        Each run has its attempt restored and its crash count incremented, and becomes due after a short random delay.
-        The call is cheap while all owners are alive. `thorough` scans every claimed run, to also find owners that are
+        Each job has its attempt restored and its crash count incremented, and becomes due after a short random delay.
+        The call is cheap while all owners are alive. `thorough` scans every claimed job, to also find owners that are
         no longer registered.
         """
         ...
@@ -275,13 +275,13 @@ class JobQueue(Protocol):
         ...
 
     def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
-        """Renew the lease. Return False if it has expired, in which case other workers may own its runs."""
+        """Renew the lease. Return False if it has expired, in which case other workers may own its jobs."""
         ...
 
     def clear_false_crashes(self, former: LeaseOwner) -> int:
-        """Report that an owner presumed dead is alive: release its runs and undo the crashes counted against them."""
+        """Report that an owner presumed dead is alive: release its jobs and undo the crashes counted against them."""
         ...
 
     def release(self, holder: LeaseOwner) -> int:
-        """Release the owner's runs, restore their attempts and unregister it. Return the number of runs."""
+        """Release the owner's jobs, restore their attempts and unregister it. Return the number of jobs."""
         ...

@@ -83,8 +83,8 @@ class CustomerFinder:
 
     def _owners_named(self, address: str) -> Iterator[str]:
         """Scan all keys, because the index of customer IDs is case-sensitive and email addresses are not."""
-        wanted, after = address.strip().casefold(), ""
-        while "@" in wanted and (rows := self.keys.page(after=after)):
+        normalized, after = address.strip().casefold(), ""
+        while "@" in normalized and (rows := self.keys.page(after=after)):
             after = rows[-1].owner
             names = self.key_store.customer_ids([row.owner for row in rows if row.name])
-            yield from (owner for owner, name in names.items() if name.casefold() == wanted)
+            yield from (owner for owner, name in names.items() if name.casefold() == normalized)

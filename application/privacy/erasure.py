@@ -1,7 +1,7 @@
 """GDPR erasure by crypto-shredding: destroy a customer's keys, which makes their encrypted data unreadable.
 
-The erasure is refused if the customer has open orders or returns, or is owed money. If it is interrupted, an operator can safely
-run it again.
+The erasure is refused if the customer has open orders or returns, or is owed money. If it is interrupted, an operator
+can safely repeat it.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -66,7 +66,7 @@ class ErasureResult:
 class Eraser:
     """Erases customers on behalf of an operator.
 
-    `discard` discards dead letters. `pause` waits until no process uses a withdrawn key.
+    `discard` discards dead letters. `wait_for_key_expiry` waits until no process uses a withdrawn key.
 
     Nothing may be encrypted with a destroyed key, or an order could be accepted that cannot be shipped. The steps
     therefore run in this order, and an erasure interrupted at any step can be rerun:

@@ -111,7 +111,7 @@ class ErasureLog:
                 yield json.loads(line)
             except ValueError:
                 raise Misconfigured(
-                    f"{self.path} is damaged or is not an erasure log; check forgotten_file, the setting that "
+                    f"{self.path} is damaged or is not an erasure log; check erasure_log_file, the setting that "
                     "locates the log of GDPR erasures"
                 ) from None
 

@@ -55,11 +55,11 @@ class _LiveOnlySettings(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
     paused: Annotated[tuple[Step, ...], AfterValidator(_unique_sorted)] | None = Field(
-        None, description="steps that workers do not start; their runs wait without using up attempts"
+        None, description="processing steps to pause; their jobs wait without using up retry attempts"
     )
     rates: (
         dict[Annotated[str, AfterValidator(_validate_service)], Annotated[float, Field(ge=0.1, le=100_000)]] | None
-    ) = Field(None, description="rate limit per service, in runs per second across all workers, e.g. rates.payment=20")
+    ) = Field(None, description="rate limit per service, in jobs per second across all workers, e.g. rates.payment=20")
     intake_open: bool | None = Field(
         None, description="set to false to stop accepting orders; accepted orders continue"
     )

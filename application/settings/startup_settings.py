@@ -146,7 +146,7 @@ class Settings(BaseModel):
     )
     accept_data_loss: bool = Field(
         False,  # noqa: FBT003 - the default value
-        description="allow a server that can lose commits in a crash (fsync, synchronous_commit or "
+        description="allow a PostgreSQL server that can lose commits in a crash (fsync, synchronous_commit or "
         "full_page_writes off)",
     )
     durable_storage: bool = Field(
@@ -159,7 +159,8 @@ class Settings(BaseModel):
         "rebuilds and queues",
     )
     outbox_url: SecretStr | None = Field(
-        None, description="URL of your application's PostgreSQL database, whose outbox table the intake forwards"
+        None,
+        description="URL of your application's PostgreSQL database; Orderwright reads orders from its outbox table",
     )
     replica_url: SecretStr | None = Field(
         None, description="one or more streaming replicas, used for lists and read model queries"
@@ -178,7 +179,9 @@ class Settings(BaseModel):
     broker_cert: Path | None = Field(None, description="client certificate for amqps://")
     broker_key: Path | None = Field(None, description="private key of broker_cert")
     message_keys_file: Path | None = Field(
-        None, description="file of message signing keys, one ID and secret per line; the first signs, all verify"
+        None,
+        description="file of message signing keys, one ID and secret per line; messages are signed with the "
+        "first key and verified with any key",
     )
     coordination_url: str | None = Field(
         None,
@@ -227,21 +230,24 @@ class Settings(BaseModel):
     easypost_webhook_secret: SecretStr | None = Field(None, description="EasyPost webhook signing secret")
     easypost_url: str = Field("https://api.easypost.com", description="base URL of the EasyPost API")
     easypost_standard_rates: tuple[str, ...] = Field(
-        (), description="rates allowed for standard orders, each as Carrier or Carrier:Service; defaults to all"
+        (),
+        description="shipping rates allowed for standard orders, each as Carrier or Carrier:Service; defaults to all",
     )
     easypost_express_rates: tuple[str, ...] = Field(
-        (), description="rates allowed for express orders; defaults to all that arrive within two days"
+        (), description="shipping rates allowed for express orders; defaults to all that arrive within two days"
     )
     easypost_label_format: Literal["PNG", "PDF", "ZPL"] = Field("PNG", description="file format of labels")
     easypost_timeout_s: CallSeconds = Field(30.0, description="timeout of one request to EasyPost")
     easypost_poll_s: Seconds = Field(
-        300.0, description="polling interval for a label until its first scan; 12 times as long afterwards"
+        300.0,
+        description="interval between EasyPost tracking requests for a parcel; the interval is 12 times as long "
+        "after the carrier's first scan",
     )
     ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
     products: dict[str, ProductSettings] = Field(
         {}, description="weight_g, hs_code and origin_country for labels, by SKU; the SKU * gives the defaults"
     )
-    packaging_weight_g: Grams = Field(0, description="weight that is added to the goods in each parcel")
+    packaging_weight_g: Grams = Field(0, description="weight of the packaging in grams, added to each parcel's weight")
     parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(
         None, description="default length, width and height of a parcel"
     )
@@ -262,7 +268,7 @@ class Settings(BaseModel):
         (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
     )
     mail_templates: Path | None = Field(None, description="directory of custom email templates")
-    alert_mail: str = Field("", description="staff recipients of alert emails from `orderwright watch`")
+    alert_mail: str = Field("", description="staff recipients of alert emails from `orderwright alerts`")
     alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
         7, description="hour (UTC) at which the daily summary is sent to alert_mail"
     )
@@ -330,20 +336,24 @@ class Settings(BaseModel):
     call_deadline_s: CallSeconds = Field(5.0, description="total timeout of one call to an external service")
     call_threads: Annotated[int, Field(ge=0, le=1000)] = Field(
         16,
-        description="fixed limit on concurrent calls per external service; unless it is set, the limit starts at the "
-        "default and adapts; 0 makes calls sequentially in the worker thread",
+        description="maximum concurrent calls from one worker to each external service; if unset, the worker adjusts "
+        "the limit automatically, starting at the default; 0 makes one call at a time in the worker's own thread",
     )
-    batch: Count = Field(200, description="maximum number of orders per append")
-    in_flight: Count = Field(1000, description="maximum number of runs that a worker holds at once")
-    lease_s: LivenessSeconds = Field(10.0, description="time before an unresponsive worker loses its runs")
-    sweep_s: Seconds = Field(2.0, description="interval at which a worker polls for due runs that had no wake-up")
+    batch: Count = Field(200, description="maximum number of orders that a worker saves in one database write")
+    in_flight: Count = Field(1000, description="maximum number of jobs that a worker has in progress at once")
+    lease_s: LivenessSeconds = Field(
+        10.0, description="time before an unresponsive worker's jobs are given to other workers"
+    )
+    sweep_s: Seconds = Field(
+        2.0, description="interval at which a worker polls the database for due jobs that the broker did not announce"
+    )
     grace_s: Seconds = Field(25.0, description="graceful shutdown timeout")
     stuck_s: LivenessSeconds = Field(120.0, description="a worker exits after making no progress for this long")
 
-    attempts: Attempts = Field(8, description="maximum attempts before a run becomes a dead letter")
+    attempts: Attempts = Field(8, description="maximum attempts before a job becomes a dead letter")
     backoff_s: Seconds = Field(0.5, description="base retry delay; doubles with each attempt, with full jitter")
     backoff_cap_s: Seconds = Field(60.0, description="maximum retry delay")
-    give_up_after_s: Seconds = Field(86_400.0, description="stop retrying a run this long after its first failure")
+    give_up_after_s: Seconds = Field(86_400.0, description="stop retrying a job this long after its first failure")
     retries: dict[Annotated[str, AfterValidator(_validate_retry_target)], RetrySettings] = Field(
         RETRIES,
         description="retry overrides by service or step, e.g. payment:attempts=20,backoff_cap_s=300;mail:attempts=5",
@@ -364,17 +374,19 @@ class Settings(BaseModel):
     breaker_slow_call_s: Seconds = Field(4.0, description="duration at which a call counts as slow")
     breaker_slow_rate: Fraction = Field(0.8, description="fraction of slow calls that opens the circuit breaker")
     breaker_open_s: Seconds = Field(
-        2.0, description="initial delay before an open circuit breaker allows probes; grows with each failure"
+        2.0, description="initial delay before an open circuit breaker allows trial calls; grows with each failure"
     )
-    breaker_open_cap_s: Seconds = Field(15.0, description="maximum delay before an open circuit breaker allows probes")
+    breaker_open_cap_s: Seconds = Field(
+        15.0, description="maximum delay before an open circuit breaker allows trial calls"
+    )
     breaker_probes: Annotated[int, Field(ge=1, le=100)] = Field(
-        3, description="concurrent probe calls across all workers"
+        3, description="concurrent trial calls that a half-open circuit breaker allows across all workers"
     )
     breaker_release_factor: Annotated[float, Field(ge=0.1, le=100)] = Field(
-        1.25, description="rate at which waiting runs are released after recovery, as a multiple of the normal rate"
+        1.25, description="rate at which waiting jobs start after a service outage, as a multiple of the normal rate"
     )
     breaker_release_floor: Annotated[float, Field(ge=0.1, le=100_000)] = Field(
-        2.0, description="minimum runs per second released after recovery"
+        2.0, description="minimum number of waiting jobs to start per second after a service outage"
     )
 
     gateway_key_window_s: Seconds = Field(
@@ -415,7 +427,7 @@ class Settings(BaseModel):
         14 * 86_400.0, description="how long a parcel may be in transit before `doctor` reports it"
     )
     backorder_recheck_s: Seconds = Field(
-        3_600.0, description="interval at which backorders are replanned even if no stock arrives"
+        3_600.0, description="interval at which allocation is retried for backorders even if no stock arrives"
     )
     api_url: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(
         "", description="URL of the HTTP API; if set, Client.connect() uses it instead of the database"

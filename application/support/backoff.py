@@ -21,7 +21,7 @@ from orderwright.application.support.randomness import default_rng
 
 
 class Backoff:
-    """Random delays below a ceiling that doubles from `first_s` up to `longest_s`. Not thread-safe.
+    """Random delays below a ceiling that doubles from `first_s` up to `max_s`. Not thread-safe.
 
     The deadline is `within_s` after construction; `reset` does not extend it. `random` must return values in [0, 1).
     """
@@ -36,7 +36,7 @@ class Backoff:
         clock: Callable[[], float] = monotonic,
     ) -> None:
         self._first_s = self._ceiling_s = first_s
-        self._longest_s = max_s
+        self._max_s = max_s
         self._random = random
         self._clock = clock
         self._deadline = clock() + within_s
@@ -45,7 +45,7 @@ class Backoff:
     def next_delay(self) -> float:
         """Record a failure and return the seconds to wait before the next attempt, capped at the deadline."""
         pause_s = self._ceiling_s * self._random()
-        self._ceiling_s = min(2 * self._ceiling_s, self._longest_s)
+        self._ceiling_s = min(2 * self._ceiling_s, self._max_s)
         self.failures += 1
         return min(pause_s, self.remaining_s())
 

@@ -146,8 +146,8 @@ class Table:
             header = Header(number, delimiter, names, {name: found[0] for name, found in matches.items()}, numeric)
             self._check_titles(header, titles)
             return header
-        wanted = "all required columns" if hint and len(required) > 8 else f"the columns {', '.join(required)}"
-        raise CommandRefused(f"no header row with {wanted}{hint}", field=str(self._path))
+        expected = "all required columns" if hint and len(required) > 8 else f"the columns {', '.join(required)}"
+        raise CommandRefused(f"no header row with {expected}{hint}", field=str(self._path))
 
     def _match(self, names: Sequence[str]) -> dict[str, list[int]]:
         """Return the positions of the headers that match each column."""
@@ -227,11 +227,11 @@ class Header(NamedTuple):
         return bool(self.numeric) and all(i < len(cells) and _NUMBER.fullmatch(cells[i].strip()) for i in self.numeric)
 
 
-def _exact_matches(wanted: str, names: Sequence[str], candidates: list[int]) -> list[int]:
+def _exact_matches(expected: str, names: Sequence[str], candidates: list[int]) -> list[int]:
     def key(name: str) -> str:
         return re.sub(r"[^\w%]|_", "", name).casefold()
 
-    return [i for i in candidates if names[i] == wanted] or [i for i in candidates if key(names[i]) == key(wanted)]
+    return [i for i in candidates if names[i] == expected] or [i for i in candidates if key(names[i]) == key(expected)]
 
 
 def _escape_quotes(line: str, width: int) -> str:

@@ -45,31 +45,31 @@ LOG = "ORDERWRIGHT_FAILPOINTS_LOG"
 
 POINTS: Mapping[str, str] = {
     # Step worker
-    "before_claim": "wake-up received, no runs claimed",
+    "before_claim": "wake-up received, no jobs claimed",
     "after_claim_before_ack": "claim committed, wake-ups not acknowledged",
-    "after_ack": "wake-ups acknowledged, no run started",
-    "after_sweep": "runs claimed by polling, without a wake-up",
+    "after_ack": "wake-ups acknowledged, no job started",
+    "after_sweep": "jobs claimed by polling, without a wake-up",
     "before_load": "about to load the orders of a batch",
     "before_turn": "about to process one order of a batch (key: order)",
-    "in_turn": "deciding one run of an order (key: order)",
+    "in_turn": "deciding one job of an order (key: order)",
     "before_append": "batch decided, nothing written",
     "in_stock_transaction": "stock locked, nothing written",
     "before_stock_commit": "stock and orders written, not committed",
-    "after_append_before_calls": "intents committed, no external service called",
+    "after_append_before_calls": "start of the calls recorded, no external service called",
     "before_call": "about to call an external service (key: order)",
     "after_call_before_commit": "external response received, not stored (key: order)",
     "before_announce": "committed, wake-ups for the next steps not sent",
-    "before_disown": "about to release runs after an ambiguous database response",
+    "before_disown": "about to release jobs after an ambiguous database response",
     "before_register": "about to register as a lease owner",
     "before_renew": "about to renew the lease",
     "after_renew": "lease renewed",
-    "before_release": "drained, runs not released",
+    "before_release": "drained, jobs not released",
     # Event store
     "before_store_append": "connection acquired, statement not sent",
     "after_store_append": "statement committed, result not processed",
     "holding_connection": "connection acquired from the pool",
     # Relay and dead-letter consumer
-    "before_orphans": "about to requeue the runs of dead workers",
+    "before_orphans": "about to requeue the jobs of dead workers",
     "after_wake_before_publish": "wake-ups marked as sent, not published",
     "after_publish_before_next": "wake-ups published, next poll not started",
     "before_bury": "dead letter received, not stored",
@@ -104,7 +104,7 @@ POINTS: Mapping[str, str] = {
     # Schema and job queue
     "before_migration": "about to apply a migration",
     "before_migration_commit": "migration applied, not committed",
-    "rebuilding_work": "one batch of orders scanned for missing runs",
+    "rebuilding_work": "one batch of orders scanned for missing jobs",
 }
 
 _RULE = re.compile(

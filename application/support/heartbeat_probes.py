@@ -30,12 +30,12 @@ READY_S = 15.0
 
 
 class HeartbeatPort(Protocol):
-    """Interface through which a role's main loop reports its health."""
+    """Interface through which a process's main loop reports its health."""
 
     def beat(self, *, reached: bool, at: float | None = None) -> None:
-        """Record a loop iteration and whether the role's dependencies were reachable.
+        """Record a loop iteration and whether the process's dependencies were reachable.
 
-        `at` backdates the heartbeat to the last activity of another thread of the role.
+        `at` backdates the heartbeat to the last activity of another thread of the process.
         """
 
 
@@ -78,7 +78,7 @@ class Heartbeat:
             self._write(beat_at)
 
     def drain(self) -> None:
-        """Mark the role as permanently not ready because it is shutting down."""
+        """Mark the process as permanently not ready because it is shutting down."""
         self._draining, self._connected_at = True, None
         self._write(self._clock())
 

@@ -1,6 +1,6 @@
 """A self-pipe that lets one thread wake another that is blocked in `select` or `poll`.
 
-It allows an idle consumer to sleep without polling and still send acknowledgements immediately.
+A message broker consumer uses it to sleep while idle and to wake as soon as it has a message to acknowledge.
 """
 
 import contextlib

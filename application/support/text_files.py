@@ -1,8 +1,8 @@
 """Read user-supplied text files in the encodings that Windows, spreadsheets and editors produce.
 
 A byte order mark (BOM) is skipped. UTF-16 and UTF-32 are detected by their BOM or by the positions of NUL bytes. Legacy
-code pages cannot be detected, so callers that need exact text must pass `encoding` or reject the file. Callers that
-read only IDs and numbers can use `TextLines`, which falls back to Windows-1252.
+encodings cannot be detected, so the caller must name them. Otherwise `read_text` rejects the file, and the `TextLines`
+reader assumes Windows-1252, which is safe for IDs and numbers but may garble other text.
 """
 
 import codecs

@@ -1,4 +1,4 @@
-"""Import the shop's own projections and business rules."""
+"""Import a user-written class or function, such as a custom business rule, from its `module:name` path."""
 
 import sys
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Read a sheet of an XLSX workbook as lines of CSV, for `csv_reader.Table`."""
+"""Convert one sheet of an Excel (XLSX) workbook to lines of CSV, so that the CSV reader can parse it."""
 
 import re
 import warnings
@@ -48,7 +48,10 @@ class XlsxLines(TextLines):
         if not self._sheet:
             self.notices = (
                 [
-                    f"only the first sheet, {visible[0].title!r}, was read; for another, move it first or set sheet in a mapping"
+                    (
+                        f"only the first sheet, {visible[0].title!r}, was read; to read another sheet, "
+                        "make it the first one or set `sheet` in a column mapping file"
+                    )
                 ]
                 if len(visible) > 1
                 else []

@@ -15,7 +15,7 @@ EXPECTED_ERRORS = (
     "unavailable",
     "did not answer",
     "did not respond",
-    "lost ownership of a run",
+    "lost ownership of a job",
     "lease not renewed",
     "InjectedFault",
     "Fault: fail point",

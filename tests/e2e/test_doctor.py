@@ -49,7 +49,7 @@ def test_version_gap_in_a_stream_is_reported(with_orders: Program, database: str
         connection.execute("UPDATE events SET version = 2 WHERE stream = 'order-A-3'")
     assert problems(with_orders, "--verify-all")["streams"] == (
         "P15",
-        "versions are missing or duplicated in order-A-3",
+        "event versions are missing or duplicated in order-A-3",
     )
 
 

@@ -62,7 +62,7 @@ def test_traces_continue_from_every_entry_point(program, simulator, database, tm
         parents["A-0"] = receiver.spans("A-0")[0].trace_id, ""  # the CLI has no trace, so it starts one
 
         with program.running("worker") as worker:
-            worker.await_output("run will be retried")
+            worker.await_output("job will be retried")
             retry = next(json.loads(line) for line in worker.stop().err.splitlines() if "will be retried" in line)
         assert retry["trace_id"] == parents[retry["order_id"]][0]
         simulator.reset()

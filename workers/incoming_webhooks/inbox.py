@@ -1,8 +1,8 @@
 """Process the incoming webhooks that the web server has saved in the database.
 
-A webhook makes the affected order's waiting jobs due immediately. A payment webhook also schedules a job that fetches
-the payment's status from the payment provider. These jobs ask the external service for its current state, so duplicate,
-late or out-of-order webhooks are harmless.
+When a webhook arrives, the affected order's scheduled jobs run immediately instead of at their scheduled time. A
+payment webhook also schedules a job that fetches the payment's status from the payment provider. These jobs ask the
+external service for its current state, so duplicate, late or out-of-order webhooks are harmless.
 """
 
 from collections.abc import Callable, Sequence

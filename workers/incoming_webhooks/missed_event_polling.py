@@ -27,7 +27,7 @@ class CursorInbox(Protocol):
 
 
 def catch_up(inbox: CursorInbox, list_events: ListEvents, interval: timedelta = POLL_INTERVAL) -> None:
-    """Store the new events, unless a worker has started to within `interval`. The cursor moves once all are stored."""
+    """Store new events, then advance the cursor. Do nothing if any worker began a poll within `interval`."""
     if (position := inbox.claim_cursor(interval)) is None:
         return
     for created, event in list_events(position - OVERLAP):

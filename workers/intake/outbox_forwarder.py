@@ -1,7 +1,8 @@
-"""Forward committed orders from the application's outbox table to the event store.
+"""Forward submitted orders from the outbox table in the shop's own database to the event store.
 
-The two databases share no transaction. The forwarder stores each order, or its dead letter, before it updates the
-outbox row. Both writes are idempotent, so repeating them after a crash has no effect.
+One transaction cannot span both databases. The forwarder therefore stores each order first and then marks its outbox
+row as processed. A rejected order is stored in the dead-letter queue instead. These writes are idempotent, so the
+forwarder can safely repeat them after a crash.
 """
 
 import threading

@@ -1,7 +1,6 @@
-"""The circuit breaker of one webhook endpoint.
+"""A circuit breaker that pauses outgoing webhooks to an endpoint that keeps failing.
 
-It uses the same state machine as the breakers of external services. Only the lease owner sends to an endpoint, so the
-state is kept in memory.
+Only one process at a time sends to an endpoint, so that process keeps the breaker's state in memory.
 """
 
 import time
@@ -19,7 +18,7 @@ LIMITS = Limits(permits=1, release_floor=20.0, doubling_s=2.0, burst_s=1.0, paus
 
 
 class EndpointBreaker:
-    """Not thread-safe. Report the responses of one batch before requesting the next."""
+    """One endpoint's breaker. Not thread-safe. Report the responses of one batch before requesting the next."""
 
     def __init__(self) -> None:
         self._breaker = model.Breaker(dependency="webhook")

@@ -1,7 +1,7 @@
 """Queue and send the outgoing webhooks of one endpoint.
 
-The sender copies events from the endpoint's subscription to the deliveries table, and then sends the deliveries that
-are due. A failing delivery therefore delays only the later deliveries of its own order.
+The sender reads new events and queues a webhook in the database for each event that the endpoint subscribes to.
+Webhooks about the same order are sent in sequence. A failing webhook delays only the later webhooks about that order.
 """
 
 import time
@@ -59,7 +59,7 @@ class SenderDependencies:
 
 
 class EndpointSender:
-    """Valid for one lease and one configuration of the endpoint. After an exception, create a new sender."""
+    """Sends to one endpoint. Create a new sender after an exception, or if the lease or the endpoint changes."""
 
     def __init__(self, endpoint: Endpoint, lease: Lease, dependencies: SenderDependencies) -> None:
         self._endpoint = endpoint

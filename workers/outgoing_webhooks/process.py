@@ -1,7 +1,8 @@
-"""The main loop of `orderwright webhook-sender`.
+"""The main loop of `orderwright webhook-sender`, the process that sends outgoing webhooks.
 
-Each endpoint has its own thread and lease, so a slow endpoint cannot delay another, and a second process can take over
-after a crash. Without endpoints, the process does not read the event log.
+Each webhook endpoint has its own thread, so a slow endpoint cannot delay another. The thread holds a lease (a lock that
+expires) on its endpoint, so another process can take over after a crash. If no endpoints are configured, the process
+does not read the event log.
 """
 
 import time

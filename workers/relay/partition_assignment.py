@@ -1,11 +1,7 @@
-"""Divide job queue partitions and maintenance tasks among relay processes, which notify workers of ready jobs.
+"""Divide the job queue among relays, the background processes that notify workers of due jobs.
 
-Each partition has a lease. One more lease covers maintenance, such as requeuing the jobs of crashed workers. Leases
-only avoid duplicate work: a relay marks a job in the database before notifying workers, so two relays never both
-notify.
-
-If a lease has no owner, the other relays do its work after a delay. If the lease store is unavailable, every relay does
-all the work. Relays notice a change in the number of partitions within a second.
+The queue is split into partitions. A relay owns a partition while it holds that partition's lease (a lock that
+expires). An additional lease selects the relay that requeues the jobs of crashed workers.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,7 +17,7 @@ SWEEP = "sweep"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Assignment:
-    """A relay's partitions (None means all), and whether it is responsible for the sweep."""
+    """A relay's partitions (None means all), and whether it requeues the jobs of crashed workers (`sweeps`)."""
 
     partitions: PartitionSet | None = None
     sweeps: bool = True
@@ -38,7 +34,14 @@ def full_assignment() -> Assignment:
 
 
 class RelayAssigner:
-    """Track one relay's assignment. `partitions` returns the current partition count. Not thread-safe."""
+    """Track one relay's assignment. `partitions` returns the current partition count. Not thread-safe.
+
+    Leases only avoid duplicate work. A relay marks a job in the database before it notifies workers, so two relays
+    never send the same notification.
+
+    If a lease has no owner, the other relays do its work after a delay. If the lease store is unavailable, every relay
+    does all the work. Relays notice a change in the number of partitions within a second.
+    """
 
     def __init__(
         self, leases: LeaseManager, partitions: Callable[[], int], *, rebalance_interval_s: float = 0.5
@@ -59,8 +62,8 @@ class RelayAssigner:
         owned = frozenset(int(name) for name in held if name != SWEEP)
         if len(owned) >= self._partition_count:
             return Assignment(sweeps=SWEEP in held)
-        portion = PartitionSet(partitions=self._partition_count, owned=owned, takeover_after=self._takeover_after)
-        return Assignment(partitions=portion, sweeps=SWEEP in held)
+        partition_set = PartitionSet(partitions=self._partition_count, owned=owned, takeover_after=self._takeover_after)
+        return Assignment(partitions=partition_set, sweeps=SWEEP in held)
 
     def close(self) -> None:
         """Release all leases."""

@@ -57,7 +57,7 @@ class RelaySettings:
 
 
 class Relay:
-    """Scheduler that sends wake-ups for due step runs."""
+    """Scheduler that sends wake-ups for due jobs."""
 
     def __init__(  # noqa: PLR0913 - only three arguments are required
         self,
@@ -150,7 +150,7 @@ class Relay:
         return len(due) == self._settings.limit
 
     def _sweep(self, assignment: Assignment) -> None:
-        """Requeue orphaned runs. Periodically do a thorough scan and delete long-expired lease owners."""
+        """Requeue orphaned jobs. Periodically do a thorough scan and delete long-expired lease owners."""
         now, min_interval_s = self._clock(), 0.0 if assignment.sweeps else self._settings.fallback_interval_s
         cleanup_due = now - self._cleaned_up_at >= max(self._settings.cleanup_interval_s, 12 * min_interval_s)
         if cleanup_due or now - self._orphans_checked_at >= max(self._settings.orphans_every_s, min_interval_s):
@@ -158,13 +158,13 @@ class Relay:
             reach("before_orphans")
             orphans = self._store.requeue_orphans(thorough=cleanup_due)
             if orphans:
-                log.warning("requeued runs of dead workers", runs=orphans)
+                log.warning("requeued jobs of dead workers", runs=orphans)
         if cleanup_due:
             self._cleaned_up_at = now
             self._store.delete_expired_owners()
 
     def _skip_standby_poll(self, assignment: Assignment) -> bool:
-        """Return whether to skip this poll. A relay on standby only checks occasionally for neglected runs."""
+        """Return whether to skip this poll. A relay on standby only checks occasionally for neglected jobs."""
         if not assignment.is_standby:
             return False
         if self._clock() - self._standby_polled_at < self._settings.fallback_interval_s:

@@ -1,13 +1,7 @@
-"""Adapt one worker's concurrency limit for one external service. This state machine has no I/O and reads no clock.
+"""Adjust how many concurrent calls a worker makes to an external service, based on the service's responses.
 
-It combines two standard algorithms:
-
-- A gradient limiter. After each window of calls, it multiplies the limit by target latency / measured latency. The
-  target is a multiple of the baseline, which is the service's latency under low load.
-- Loss-based control, as in TCP congestion avoidance. A rejection lowers the limit by one step, and regaining
-  that step takes many calls or several seconds. Rejections therefore stay rare without coordination between workers.
-
-Only rejections take the limit below its initial value. A limit below 1 means one call at a time, with pauses.
+The limit rises while calls are waiting and the service responds quickly. It falls when the service slows down, fails or
+reports a rate limit. This module only computes the limit; it performs no I/O and reads no clock.
 """
 
 from collections import Counter, defaultdict
@@ -28,7 +22,7 @@ BASELINE_SAMPLES = 32  # fast calls finish first, so the first window alone woul
 BASELINE_SMOOTHING = 0.25
 BASELINE_PERIOD_S = 30.0
 SUCCESSES_PER_STEP = 250
-SECONDS_PER_STEP = 8.0  # growth over time, which lets a worker with a small share catch up
+SECONDS_PER_STEP = 8.0  # growth over time, which lets a worker with a low limit catch up
 MAX_STRAY_FAILURES, MAX_FAILURE_SHARE = 3, 0.05
 SLOW_GROWTH_S = 30.0
 SHORT_PAUSE_S, MAX_PAUSE_S = 0.1, 1.0
@@ -50,6 +44,16 @@ class _Window:
 
 class AdaptiveLimit:
     """A concurrency limit, and the `cause` that keeps it from being higher. Not thread-safe.
+
+    The class combines two standard algorithms:
+
+    - A gradient limiter. After each window of calls, it multiplies the limit by target latency / measured latency. The
+      target is a multiple of the baseline, which is the service's latency under low load.
+    - Loss-based control, as in TCP congestion avoidance. A rejection (a rate limit response) lowers the limit at once,
+      and undoing that decrease takes many calls or several seconds. Rejections therefore stay rare without
+      coordination between workers.
+
+    Only rejections take the limit below its initial value. A limit below 1 means one call at a time, with pauses.
 
     Times are seconds on a monotonic clock. Workers should use the same origin, so that they renew their baselines at
     the same moment. Otherwise each worker measures the queue that the others cause, and the baselines keep rising.

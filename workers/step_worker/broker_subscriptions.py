@@ -59,11 +59,11 @@ class WakeUpQueues:
 
     def restrict_to(self, steps: frozenset[Step]) -> None:
         """Resume the queues of these steps and pause the others."""
-        wanted = steps & self._steps
-        if wanted != self._active:
-            self._consumer.pause(self._queues(self._active - wanted))
-            self._consumer.resume(self._queues(wanted - self._active))
-            self._active = wanted
+        enabled = steps & self._steps
+        if enabled != self._active:
+            self._consumer.pause(self._queues(self._active - enabled))
+            self._consumer.resume(self._queues(enabled - self._active))
+            self._active = enabled
 
     def _queues(self, steps: Iterable[Step]) -> list[str]:
         return [self._queue_of(step) for step in sorted(steps)]

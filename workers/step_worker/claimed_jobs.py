@@ -16,15 +16,15 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class ClaimedJobs:
-    """A worker's claimed runs. Not thread-safe.
+    """A worker's claimed jobs. Not thread-safe.
 
-    `needs_resync` is true if the store may have assigned runs to the worker that are not tracked here.
-    `runs_by_service` counts the tracked runs of each external service.
+    `needs_resync` is true if the store may have assigned jobs to the worker that are not tracked here.
+    `jobs_by_service` counts the tracked jobs of each external service.
     """
 
     def __init__(self) -> None:
         self.held: dict[RunKey, Run] = {}
-        self.runs_by_service: Counter[str] = Counter()
+        self.jobs_by_service: Counter[str] = Counter()
         self.waiting: dict[str, Inputs] = {}
         self.conflicts: Counter[str] = Counter()
         self.needs_resync = False
@@ -32,24 +32,24 @@ class ClaimedJobs:
     def __len__(self) -> int:
         return len(self.held)
 
-    def hold(self, run: Run) -> None:
-        """Track a claimed run."""
-        dependency = DEPENDENCY.get(run.key.step)
-        if dependency is not None and run.key not in self.held:
-            self.runs_by_service[dependency] += 1
-        self.held[run.key] = run
+    def hold(self, job: Run) -> None:
+        """Track a claimed job."""
+        dependency = DEPENDENCY.get(job.key.step)
+        if dependency is not None and job.key not in self.held:
+            self.jobs_by_service[dependency] += 1
+        self.held[job.key] = job
 
-    def begin(self, runs: Iterable[Run]) -> None:
-        """Track claimed runs and queue them to start."""
-        for run in runs:
-            self.hold(run)
-            self._inputs_of(run).to_start.append(run)
+    def begin(self, jobs: Iterable[Run]) -> None:
+        """Track claimed jobs and queue them to start."""
+        for job in jobs:
+            self.hold(job)
+            self._inputs_of(job).to_start.append(job)
 
-    def add_response(self, run: Run, response: Answer | Exception) -> None:
-        """Queue a response. Discard it if the run was lost since the call; the new owner queries the service again."""
-        held = self.held.get(run.key)
-        if held is not None and held.epoch == run.epoch:
-            self._inputs_of(run).responses.append((run, response))
+    def add_response(self, job: Run, response: Answer | Exception) -> None:
+        """Queue a response. Discard it if the job was lost since the call; the new owner queries the service again."""
+        held = self.held.get(job.key)
+        if held is not None and held.epoch == job.epoch:
+            self._inputs_of(job).responses.append((job, response))
 
     def take(self, limit: int) -> dict[str, Inputs]:
         """Remove and return the oldest inputs, for up to `limit` orders."""
@@ -67,35 +67,35 @@ class ClaimedJobs:
         self.waiting = {**inputs, **self.waiting}
 
     def finish(self, keys: Iterable[RunKey]) -> None:
-        """Stop tracking these runs."""
+        """Stop tracking these jobs."""
         for key in keys:
             dependency = DEPENDENCY.get(key.step)
             if self.held.pop(key, None) is not None and dependency is not None:
-                self.runs_by_service[dependency] -= 1
+                self.jobs_by_service[dependency] -= 1
 
     def drop(self, order_id: str) -> list[Run]:
-        """Remove all state for an order and return its runs."""
-        runs = [run for key, run in self.held.items() if key.order_id == order_id]
-        self.finish(run.key for run in runs)
+        """Remove all state for an order and return its jobs."""
+        jobs = [job for key, job in self.held.items() if key.order_id == order_id]
+        self.finish(job.key for job in jobs)
         self.waiting.pop(order_id, None)
         self.conflicts.pop(order_id, None)
-        return runs
+        return jobs
 
     def drop_unstarted(self) -> None:
-        """Remove runs that have not started, keeping queued responses."""
+        """Remove jobs that have not started, keeping queued responses."""
         for order_id, order_inputs in list(self.waiting.items()):
-            self.finish(run.key for run in order_inputs.to_start)
+            self.finish(job.key for job in order_inputs.to_start)
             order_inputs.to_start.clear()
             if not order_inputs.responses:
                 del self.waiting[order_id]
 
     def clear(self) -> None:
-        """Remove all runs and inputs."""
+        """Remove all jobs and inputs."""
         self.held.clear()
-        self.runs_by_service.clear()
+        self.jobs_by_service.clear()
         self.waiting.clear()
         self.conflicts.clear()
         self.needs_resync = False
 
-    def _inputs_of(self, run: Run) -> Inputs:
-        return self.waiting.setdefault(run.key.order_id, Inputs())
+    def _inputs_of(self, job: Run) -> Inputs:
+        return self.waiting.setdefault(job.key.order_id, Inputs())

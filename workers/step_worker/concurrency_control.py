@@ -1,4 +1,4 @@
-"""Connect an adaptive concurrency limit to the call pool of one external service."""
+"""Resize the pool of threads or greenlets that call an external service, based on its latency and errors."""
 
 import threading
 import time

@@ -4,8 +4,8 @@ The worker acknowledges the message after claiming the jobs. If it stays busy fo
 claiming, because the broker could otherwise redeliver and eventually dead-letter the message. Unclaimed jobs are
 announced again later.
 
-The worker skips jobs for an external service that already uses its share of the worker's capacity. If a rate limit or
-circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
+The worker skips jobs for an external service if it already has too many jobs in progress for that service. If a rate
+limit or circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
 """
 
 from collections import Counter, deque
@@ -20,7 +20,7 @@ from orderwright.workers.step_worker.bulkhead import Bulkhead
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.mailbox import WakeUp
-from orderwright.workers.step_worker.poison_jobs import SuspectedPoisonRuns
+from orderwright.workers.step_worker.poison_jobs import SuspectedPoisonJobs
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
 GRANT_INTERVAL_S = 0.1
@@ -29,9 +29,9 @@ MAX_WAKEUP_WAIT_S = 10.0
 
 
 class Claims:
-    """Select and claim runs for one worker. Not thread-safe.
+    """Select and claim jobs for one worker. Not thread-safe.
 
-    A method that raises `StoreUnavailable` may have claimed runs without the worker learning of them.
+    A method that raises `StoreUnavailable` may have claimed jobs without the worker learning of them.
     """
 
     def __init__(
@@ -41,51 +41,51 @@ class Claims:
         self._settings = settings
         self._in_flight = in_flight
         self._counters = counters
-        self._poison_runs = SuspectedPoisonRuns(deps, settings, in_flight)
+        self._poison_jobs = SuspectedPoisonJobs(deps, settings, in_flight)
         self._pending: deque[tuple[float, WakeUp]] = deque()  # (arrival time, wake-up)
         self._saturated: set[str] = set()  # services that reached their bulkhead limit
         self._next_grant_at: dict[str, float] = {}
         self._next_step_index: Counter[str] = Counter()
         self._swept_at = float("-inf")
-        self._more_is_due = True  # assumed until a sweep returns fewer runs than requested
+        self._more_is_due = True  # assumed until a sweep returns fewer jobs than requested
 
     def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings."""
         self._settings = settings
-        self._poison_runs.apply_settings(settings)
+        self._poison_jobs.apply_settings(settings)
 
     def add_wakeup(self, wakeup: WakeUp) -> None:
-        """Queue a wake-up, so that its orders' runs are claimed when there is capacity."""
+        """Queue a wake-up, so that its orders' jobs are claimed when there is capacity."""
         self._pending.append((self._deps.clock(), wakeup))
 
     def can_claim(self) -> bool:
-        """Return whether there are runs to claim and capacity for them."""
-        if self._poison_runs.isolating:
+        """Return whether there are jobs to claim and capacity for them."""
+        if self._poison_jobs.isolating:
             return not len(self._in_flight)
         return (bool(self._pending) or self._more_is_due) and self._claim_limit() > 0
 
     def poll(self) -> None:
-        """Claim runs up to the available capacity. Raises `StoreUnavailable`."""
+        """Claim jobs up to the available capacity. Raises `StoreUnavailable`."""
         self._ack_stale_wakeups()
-        if self._poison_runs.poll(self._claimable_steps()):
+        if self._poison_jobs.poll(self._claimable_steps()):
             return
         self._sweep()  # before new work, so that a backlog cannot keep retries and timers waiting
         self._claim_granted()
-        if self._poison_runs.isolating:
+        if self._poison_jobs.isolating:
             return
         self._claim_deferred()
         self._claim_for_wakeups()
 
     def may_continue_orders(self) -> bool:
-        """Return whether orders may continue with their next step here. Not while a poison run is being isolated."""
-        return not self._poison_runs.isolating
+        """Return whether orders may continue with their next step here. Not while a poison job is being isolated."""
+        return not self._poison_jobs.isolating
 
     def continuable_steps(self) -> frozenset[Step]:
         """Return the steps that may start directly after the previous step, without a separate claim."""
         return steps_not_calling(self._active_steps(), self._deps.grants.limited())
 
     def slot_allocator(self, inputs: dict[str, Inputs]) -> Callable[[Step], bool]:
-        """Return a function that reserves slots for the runs that follow these inputs."""
+        """Return a function that reserves slots for the jobs that follow these inputs."""
         bulkhead = self._bulkhead(inputs)
         bulkhead.rejected = self._saturated
         return bulkhead.take
@@ -94,7 +94,7 @@ class Claims:
         return Bulkhead(self._in_flight, self._settings.in_flight, inputs, self._deps.job_limits())
 
     def _claim_limit(self) -> int:
-        """Return how many runs may be claimed, given the free slots and the space left in the next batch.
+        """Return how many jobs may be claimed, given the free slots and the space left in the next batch.
 
         This gives orders in progress priority over new ones and leaves capacity for their next steps.
         """
@@ -118,7 +118,7 @@ class Claims:
             self._ack(self._pending.popleft()[1])
 
     def _claim_for_wakeups(self) -> None:
-        """Claim the due runs of the orders in the pending wake-ups, then acknowledge the wake-ups."""
+        """Claim the due jobs of the orders in the pending wake-ups, then acknowledge the wake-ups."""
         wakeups: list[tuple[float, WakeUp]] = []
         limit = self._claim_limit()
         while self._pending and limit > 0:
@@ -146,9 +146,9 @@ class Claims:
             wakeup.on_nothing_claimed()
 
     def _sweep(self) -> None:
-        """Claim overdue runs, so that a lost wake-up only causes a delay.
+        """Claim overdue jobs, so that a lost wake-up only causes a delay.
 
-        While disconnected from the broker, also claim runs whose wake-up is marked as sent. The relay marks runs before
+        While disconnected from the broker, also claim jobs whose wake-up is marked as sent. The relay marks jobs before
         it publishes, so waiting for those wake-ups would stall orders for the whole outage.
         """
         now = self._deps.clock()
@@ -157,16 +157,16 @@ class Claims:
         if limit <= 0 or too_soon:
             return
         self._swept_at = now
-        store, holder = self._deps.store, self._deps.lease.current
+        store, owner = self._deps.store, self._deps.lease.current
         store.requeue_orphans()  # a relay, if one is running, does this more often
         claim = store.claim_due if self._deps.wakeups.is_connected() else store.claim_oldest
-        claimed = self._claim_and_track(lambda: claim(limit, self._claimable_steps(), holder))
+        claimed = self._claim_and_track(lambda: claim(limit, self._claimable_steps(), owner))
         reach("after_sweep")
         self._counters.swept += claimed
         self._more_is_due = claimed >= limit
 
     def _claim_granted(self) -> None:
-        """Claim as many runs of limited services as the shared grants allow.
+        """Claim as many jobs of limited services as the shared grants allow.
 
         Take no grants while calls are queued: they would start together later, and exceed the permitted rate.
         """
@@ -174,19 +174,19 @@ class Claims:
         for dependency in sorted(grants.limited()):
             steps = steps_calling(dependency, self._active_steps())
             limit = 0 if self._deps.has_backlog(dependency) else self._claim_limit()
-            if self._poison_runs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
+            if self._poison_jobs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)
             claimed = self._claim_round_robin(dependency, granted, steps)
             if granted and not claimed:
-                claimed = self._poison_runs.probe(steps)
+                claimed = self._poison_jobs.probe(steps)
             grants.return_unused(dependency, granted - claimed)
             self._next_grant_at[dependency] = now + (
                 IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
             )
 
     def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
-        """Distribute grants round-robin over the steps that have due runs.
+        """Distribute grants round-robin over the steps that have due jobs.
 
         Keeping the normal mix of steps prevents the backlog from overloading downstream services.
         """
@@ -199,7 +199,7 @@ class Claims:
         return claimed
 
     def _claim_deferred(self) -> None:
-        """Claim runs of services that were at their bulkhead limit when woken and now have capacity."""
+        """Claim jobs of services that were at their bulkhead limit when woken and now have capacity."""
         for dependency in sorted(self._saturated - self._deps.grants.limited()):
             bulkhead = self._bulkhead()
             if not bulkhead.has_spare_capacity(dependency):

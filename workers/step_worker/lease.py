@@ -1,7 +1,7 @@
-"""A step worker's lease on its claimed jobs: registration, background renewal and loss detection.
+"""Acquire and renew a worker's lease, which is its time-limited ownership of the jobs that it has claimed.
 
-Other processes use the database clock to decide that a lease has expired. The worker uses a monotonic clock that
-includes system suspend. If it cannot renew for a full lease duration, it must assume that its jobs were reassigned.
+A background thread renews the lease. If renewal fails for a full lease duration, the worker must assume that other
+workers have taken over its jobs.
 """
 
 import threading
@@ -34,7 +34,11 @@ class LeaseOwnerRegistry(Protocol):
 
 
 class WorkerLease:
-    """A worker's registration as a lease owner. The worker registers again each time it loses the lease."""
+    """A worker's registration as a lease owner. The worker registers again each time it loses the lease.
+
+    Other processes use the database clock to decide that the lease has expired. The worker uses a monotonic clock that
+    includes time spent in system suspend.
+    """
 
     def __init__(
         self,
@@ -60,10 +64,10 @@ class WorkerLease:
     @property
     def current(self) -> LeaseOwner:
         """The current registration. Raises `StoreUnavailable` if the worker is not registered."""
-        holder = self._current
-        if holder is None:
+        owner = self._current
+        if owner is None:
             raise StoreUnavailable("the worker is not registered as a lease owner")
-        return holder
+        return owner
 
     def acquire(self) -> LeaseOwner:
         """Register as a new lease owner, replacing any previous registration. Raises `StoreUnavailable`."""
@@ -73,23 +77,23 @@ class WorkerLease:
             self._registry.abandon(former)
         requested_at = self._clock()
         reach("before_register")
-        holder = self._registry.register(self._name, self._lease)
+        owner = self._registry.register(self._name, self._lease)
         with self._lock:
-            self._current, self._renewed_at = holder, requested_at
+            self._current, self._renewed_at = owner, requested_at
         self._clear_false_crashes()
-        return holder
+        return owner
 
     def is_lost(self) -> bool:
-        """Return whether the lease may have expired, in which case the worker must assume that it owns no runs."""
+        """Return whether the lease may have expired, in which case the worker must assume that it owns no jobs."""
         return self._current is None or self._clock() - self._renewed_at > self._lease_s
 
     def current_epoch(self) -> int | None:
         """Return the fencing token of the current lease, or None if there is no valid lease."""
-        holder = self._current
-        return None if holder is None or self.is_lost() else holder.epoch
+        owner = self._current
+        return None if owner is None or self.is_lost() else owner.epoch
 
     def release(self) -> None:
-        """Release all runs and deregister, unless the lease is already lost. Raises `StoreUnavailable`."""
+        """Release all jobs and deregister, unless the lease is already lost. Raises `StoreUnavailable`."""
         self._stop.set()
         reach("before_release")
         if self._current is not None and not self.is_lost():
@@ -106,32 +110,32 @@ class WorkerLease:
 
     def renew(self) -> None:
         """Renew the lease, if any. Store errors are logged and not raised."""
-        holder = self._current
-        if holder is not None:
-            self._record_renewal(holder, *self._renew(holder))
+        owner = self._current
+        if owner is not None:
+            self._record_renewal(owner, *self._renew(owner))
             self._clear_false_crashes()  # after the renewal, because this can be slow
             reach("after_renew")
 
     def _clear_false_crashes(self) -> None:
-        """Release the runs of earlier registrations and undo their crash count, since this worker did not crash."""
+        """Release the jobs of earlier registrations and undo their crash count, since this worker did not crash."""
         if not self._clearing_lock.acquire(blocking=False):
             return
         try:
             while self._former:
                 released = self._registry.clear_false_crashes(self._former[-1])
-                log.info("released runs of a previous lease", runs=released)
+                log.info("released jobs of a previous lease", runs=released)
                 self._former.pop()
         except StoreUnavailable as error:
-            log.warning("failed to release runs of a previous lease; will retry", reason=error.reason)
+            log.warning("failed to release jobs of a previous lease; will retry", reason=error.reason)
         finally:
             self._clearing_lock.release()
 
-    def _renew(self, holder: LeaseOwner) -> tuple[bool, float]:
+    def _renew(self, owner: LeaseOwner) -> tuple[bool, float]:
         """Try to renew. Return whether the lease is presumed held, and when that was last confirmed."""
         requested_at = self._clock()
         try:
             reach("before_renew")
-            return self._registry.renew(holder, self._lease), requested_at
+            return self._registry.renew(owner, self._lease), requested_at
         except StoreUnavailable as error:
             log.warning("lease not renewed", reason=error.reason)
             return True, self._renewed_at  # presumed held until it expires
@@ -139,9 +143,9 @@ class WorkerLease:
             log.exception("lease not renewed")
             return False, requested_at
 
-    def _record_renewal(self, holder: LeaseOwner, renewed: bool, requested_at: float) -> None:  # noqa: FBT001 - unpacked from `_renew`
+    def _record_renewal(self, owner: LeaseOwner, renewed: bool, requested_at: float) -> None:  # noqa: FBT001 - unpacked from `_renew`
         with self._lock:
-            if holder is not self._current:
+            if owner is not self._current:
                 return
             self._renewed_at = requested_at if renewed else float("-inf")
         if self.is_lost():

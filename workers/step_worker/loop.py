@@ -8,8 +8,8 @@ Failure handling:
 - Database unavailable: keep all queued work, clear cached state and raise `StoreUnavailable` so that the caller
   retries.
 - Version conflict: reload the order and run the business rules again, a limited number of times.
-- Stale fencing token: another worker owns the order, so release its remaining jobs.
-- Lease lost: discard all in-memory state; the database is authoritative.
+- Another worker has taken over one of an order's jobs: release that order's remaining jobs.
+- The worker's lease on its jobs has expired: discard all in-memory state and continue from the database.
 - Processing one order raises an exception: retry or dead-letter that order's jobs, and continue with the others.
 - A database response is lost: the worker may have claimed jobs without knowing it, so it releases any claimed job that
   it is not executing. It also does this periodically.
@@ -77,7 +77,7 @@ class WorkerLoop:
         self.busy_s = self._deps.clock() - started_at
 
     def apply_settings(self, settings: WorkerSettings) -> None:
-        """Apply new settings. Runs that have already started are unaffected."""
+        """Apply new settings. Jobs that have already started are unaffected."""
         self.settings = settings
         self._claims.apply_settings(settings)
         self._budget.set_share(share=settings.retry_share)
@@ -91,7 +91,7 @@ class WorkerLoop:
         return bool(self.in_flight.waiting) or self._claims.can_claim()
 
     def drain(self) -> None:
-        """Stop claiming and starting runs. Afterwards, call `drain_once` instead of `run_once`."""
+        """Stop claiming and starting jobs. Afterwards, call `drain_once` instead of `run_once`."""
         self._draining = True
         self.in_flight.finish(call.run.key for call in self._deps.calls.cancel())
         self.in_flight.drop_unstarted()
@@ -106,8 +106,8 @@ class WorkerLoop:
     def _read_mailbox(self, timeout_s: float) -> None:
         for message in self._deps.mailbox.take(MESSAGES_PER_ORDER * self.settings.batch, timeout_s):
             match message:
-                case CallResult(run=run, response=response):
-                    self.in_flight.add_response(run, response)
+                case CallResult(run=job, response=response):
+                    self.in_flight.add_response(job, response)
                 case WakeUp():
                     self._claims.add_wakeup(message)
                 case Interrupt():
@@ -116,8 +116,8 @@ class WorkerLoop:
     def _process_batch(self) -> None:
         """Decide and append up to one batch of queued inputs."""
         inputs = self._quarantine_poison_orders(self._next_inputs())
-        rules = self._rules(inputs)
-        parts = self.batch.process(inputs, rules) if inputs else iter(())
+        options = self._runner_options(inputs)
+        parts = self.batch.process(inputs, options) if inputs else iter(())
         authorizing: list[str] = []
         started_at = self._deps.clock()
         while (outcome := self._next_part(parts, inputs)) is not None:
@@ -135,7 +135,7 @@ class WorkerLoop:
                 for result in committed
                 if any(c.run.key.step is Step.AUTHORIZE for c in result.calls)
             ]
-        if authorizing and rules.carry and Step.ALLOCATE in rules.steps:
+        if authorizing and options.carry and Step.ALLOCATE in options.steps:
             self._prefetch_stock(authorizing)
 
     def _prefetch_stock(self, order_ids: Iterable[str]) -> None:
@@ -175,7 +175,7 @@ class WorkerLoop:
             log.error("order repeatedly crashes workers", order_id=order_id)
             order_inputs = inputs.pop(order_id)
             try:
-                self._quarantine(order_id, order_inputs, Transient("another run of this order crashes workers"))
+                self._quarantine(order_id, order_inputs, Transient("another job of this order crashes workers"))
             except StoreUnavailable:
                 self.in_flight.put_back(inputs)
                 raise
@@ -202,7 +202,7 @@ class WorkerLoop:
         self._quarantine(order_id, inputs, Transient(f"{MAX_CONFLICTS} conflicts in a row"))
 
     def _send_wakeups(self, results: Iterable[AdvanceResult]) -> None:
-        """Send wake-ups for follow-up runs that this worker does not execute itself."""
+        """Send wake-ups for follow-up jobs that this worker does not execute itself."""
         reach("before_announce")
         limited = self._deps.grants.limited()
         pairs = [pair for result in results for pair in result.wake_ups]
@@ -239,16 +239,16 @@ class WorkerLoop:
                 self.counters.dead += 1
                 log.error("dead letter", reason=settled.error, **context)
             elif settled.parked_on:
-                log.debug("run is waiting for a circuit breaker", dependency=settled.parked_on, **context)
+                log.debug("job is waiting for a circuit breaker", dependency=settled.parked_on, **context)
             elif settled.error:
                 write = log.warning if is_unexpected(settled.error) else log.info
-                write("run will be retried", reason=settled.error, **context)
+                write("job will be retried", reason=settled.error, **context)
 
     def _drop_fenced_order(self, order_id: str) -> None:
-        """Drop an order after a fencing failure, so that its remaining runs are released for the new owner."""
+        """Drop an order after a fencing failure, so that its remaining jobs are released for the new owner."""
         self.counters.fenced += 1
-        runs = self.in_flight.drop(order_id)
-        log.warning("lost ownership of a run", order_id=order_id, runs=[str(run.key) for run in runs])
+        jobs = self.in_flight.drop(order_id)
+        log.warning("lost ownership of a job", order_id=order_id, runs=[str(job.key) for job in jobs])
         self.in_flight.needs_resync = True
 
     def _isolate(self, inputs: dict[str, Inputs], error: Exception) -> None:
@@ -263,9 +263,9 @@ class WorkerLoop:
         self._quarantine(order_id, order_inputs, error)
 
     def _quarantine(self, order_id: str, inputs: Inputs, error: Exception) -> None:
-        """Reschedule or dead-letter an order's runs without loading the order."""
+        """Reschedule or dead-letter an order's jobs without loading the order."""
         decider, store, now = self._retry_decider(), self._deps.store, self._deps.store.now()
-        decisions = [(run, decider.crashed(run) or decider.decide(error, run, now)) for run in inputs.runs()]
+        decisions = [(job, decider.crashed(job) or decider.decide(error, job, now)) for job in inputs.runs()]
         try:
             request = quarantine_request(store, order_id, decisions, now=now, actor=self.settings.name)
             append_result = store.append([request], holder=self._lease.current)[0]
@@ -280,7 +280,7 @@ class WorkerLoop:
         self.in_flight.finish(disposition.key for disposition in request.settled)
         self.counters.dead += sum(disposition.state == "dead" for disposition in request.settled)
 
-    def _rules(self, inputs: dict[str, Inputs]) -> RunnerOptions:
+    def _runner_options(self, inputs: dict[str, Inputs]) -> RunnerOptions:
         return RunnerOptions(
             steps=self._claims.continuable_steps(),
             holder=self._lease.current,
@@ -305,11 +305,11 @@ class WorkerLoop:
             log.warning("lease lost, starting over", runs=len(self.in_flight))
         self.in_flight.clear()
         self.batch.clear_caches()
-        holder = self._lease.acquire()
-        log.info("registered", holder=holder.id, epoch=holder.epoch)
+        owner = self._lease.acquire()
+        log.info("registered", holder=owner.id, epoch=owner.epoch)
 
     def _release_untracked(self) -> None:
-        """Release runs that the store has assigned to this worker but that the worker is not tracking.
+        """Release jobs that the store has assigned to this worker but that the worker is not tracking.
 
         This happens when a store response is lost. The check also runs periodically, because the server can still
         commit a statement after the client has timed out.
@@ -317,9 +317,9 @@ class WorkerLoop:
         now = self._deps.clock()
         if not self.in_flight.needs_resync and now - self._resynced_at < self.settings.resync_interval.total_seconds():
             return
-        held = [(run.key, run.epoch) for run in self.in_flight.held.values()]
+        held = [(job.key, job.epoch) for job in self.in_flight.held.values()]
         reach("before_disown")
         released = self._deps.store.release_untracked(self._lease.current.id, held)
         self.in_flight.needs_resync, self._resynced_at = False, now
         if released:
-            log.warning("released untracked runs after a lost database response", runs=released)
+            log.warning("released untracked jobs after a lost database response", runs=released)

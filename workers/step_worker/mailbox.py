@@ -14,9 +14,9 @@ from orderwright.domain.process.jobs import Run
 
 @dataclass(frozen=True, slots=True)
 class WakeUp:
-    """A notification that these orders may have due runs.
+    """A notification that these orders may have due jobs.
 
-    `ack` acknowledges the broker message. `on_nothing_claimed` is called afterwards if none of the orders had a run.
+    `ack` acknowledges the broker message. `on_nothing_claimed` is called afterwards if none of the orders had a job.
     """
 
     orders: Sequence[str]

@@ -1,8 +1,7 @@
 """Run jobs that may have crashed a worker one at a time, so that another crash interrupts no other job.
 
-Once such a job has waited for a while, the worker stops claiming, finishes its in-flight jobs, and executes suspected
-jobs one at a time for a short period. It then does normal work for several times as long, so that neither kind of job
-starves the other.
+The worker first finishes its jobs in progress and then spends a short period on the suspected jobs. Afterwards it
+returns to normal jobs for a longer period, so that both kinds of jobs make progress.
 """
 
 from collections.abc import Sequence
@@ -18,8 +17,8 @@ SESSION_S = 1.0
 COOLDOWN_FACTOR = 4.0
 
 
-class SuspectedPoisonRuns:
-    """Scheduler of isolation sessions. While `isolating` is true, no other run may start. Not thread-safe."""
+class SuspectedPoisonJobs:
+    """Scheduler of isolation sessions. While `isolating` is true, no other job may start. Not thread-safe."""
 
     def __init__(self, deps: Dependencies, settings: WorkerSettings, in_flight: ClaimedJobs) -> None:
         self._deps = deps
@@ -35,7 +34,7 @@ class SuspectedPoisonRuns:
         self._settings = settings
 
     def poll(self, steps: Sequence[Step]) -> bool:
-        """Claim the next suspected run if due.
+        """Claim the next suspected job if due.
 
         Return True if nothing else may be claimed. Raises `StoreUnavailable`.
         """
@@ -52,9 +51,9 @@ class SuspectedPoisonRuns:
         return False
 
     def probe(self, steps: Sequence[Step]) -> int:
-        """Claim a suspected run as a circuit breaker probe, and return the number claimed.
+        """Claim a suspected job as a circuit breaker probe, and return the number claimed.
 
-        When no other run is waiting for the service, this is the only way to detect that it has recovered.
+        When no other job is waiting for the service, this is the only way to detect that it has recovered.
         """
         if len(self._in_flight) or not self._claim(steps):
             return 0
@@ -75,13 +74,13 @@ class SuspectedPoisonRuns:
 
     def _claim(self, steps: Sequence[Step]) -> bool:
         try:
-            run = self._deps.store.claim_suspect(steps, self._deps.lease.current)
+            job = self._deps.store.claim_suspect(steps, self._deps.lease.current)
         except StoreUnavailable:
             self._in_flight.needs_resync = True
             raise
-        if run is not None:
-            self._in_flight.begin([run])
-        return run is not None
+        if job is not None:
+            self._in_flight.begin([job])
+        return job is not None
 
     def _end_session(self, now: float) -> None:
         self.isolating = False

@@ -1,4 +1,7 @@
-"""Publish the services whose calls wait in this worker, so that `doctor` and the dashboard can name the bottleneck."""
+"""Record in the database which external services have reached this worker's limit on concurrent calls.
+
+`orderwright doctor` and the dashboard use these records to show what limits throughput.
+"""
 
 from collections.abc import Callable, Sequence
 

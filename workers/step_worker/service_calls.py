@@ -64,7 +64,7 @@ class CallDispatcher:
     - `fail`: called with the error if a pool thread dies.
     - `cooperative_services`: services whose adapters use greenlet-aware sockets and can share one thread.
     - `lease`: returns the current fencing token, or None. A call submitted under a different lease is not started,
-      because another worker or an operator may have handled its run since.
+      because another worker or an operator may have handled its job since.
     """
 
     def __init__(  # noqa: PLR0913 - most arguments are optional
@@ -256,7 +256,7 @@ class CallDispatcher:
         self._breakers.admit(dependency, call.run, 2 if call.inquire and call.act else 1)
 
     def _require_lease(self, lease: int | None) -> None:
-        """Raise if the lease changed: while this process was suspended, the run may have been handled elsewhere."""
+        """Raise if the lease changed: while this process was suspended, the job may have been handled elsewhere."""
         if lease is None or lease != self._lease():
             raise Unavailable("the lease was lost before the request was sent")
 
@@ -283,13 +283,13 @@ class CallDispatcher:
             return error
         return response
 
-    def _report(self, dependency: str, run: Run, response: Answer | Exception, elapsed_s: float) -> None:
+    def _report(self, dependency: str, job: Run, response: Answer | Exception, elapsed_s: float) -> None:
         if control := self._controls.get(dependency):
-            control.record(run.key.step, response, elapsed_s, self.local_delay_s)
+            control.record(job.key.step, response, elapsed_s, self.local_delay_s)
         if not (control and control.handles(response)) or dependency in self._breakers.unhealthy():
-            self._breakers.report(dependency, run, response if isinstance(response, Exception) else None, elapsed_s)
-        self._telemetry.record_call(run.key.step, response, elapsed_s)
-        self._deliver(run, response)
+            self._breakers.report(dependency, job, response if isinstance(response, Exception) else None, elapsed_s)
+        self._telemetry.record_call(job.key.step, response, elapsed_s)
+        self._deliver(job, response)
 
     def _abandon(self, pool: CallPool, caller: Caller, now: float) -> None:
         elapsed_s = now - caller.started_at

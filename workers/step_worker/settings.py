@@ -22,14 +22,14 @@ class ServiceLimit:
 class WorkerSettings:
     """Step worker configuration, supplied at startup and whenever live settings change.
 
-    - `paused`: steps whose runs are not started.
+    - `paused`: steps whose jobs are not started.
     - `batch`: the maximum number of orders per append.
-    - `in_flight`: the maximum number of runs claimed at a time.
+    - `in_flight`: the maximum number of jobs claimed at a time.
     - `threads`: the maximum number of concurrent calls to each external service.
     - `adaptive`: whether `threads` is only the initial limit, for adapters that support adaptive concurrency.
     - `max_latency`: the latency above which an adaptive limit does not grow.
-    - `sweep`: how often to poll for due runs whose wake-up did not arrive.
-    - `resync_interval`: how often to release runs that are claimed in the store but not tracked by the worker.
+    - `sweep`: how often to poll for due jobs whose wake-up did not arrive.
+    - `resync_interval`: how often to release jobs that are claimed in the store but not tracked by the worker.
     - `retry_share`, `retry_floor`: the retry budget per service, as a fraction of calls plus a number per minute.
     - `call_limit`: the time after which a call is abandoned as hung.
     - `service_limits`: overrides of `threads` and `call_limit` by service.

@@ -1,7 +1,7 @@
-"""Dead-letter job notifications that refer to nonexistent orders, so that an operator can trace the sender.
+"""Send job notifications for nonexistent orders to the dead-letter queue, so that an operator can trace the sender.
 
-When a worker finds no job for a notification, a background thread checks whether the order exists. The thread skips
-some checks under overload. That is safe because such a notification changes nothing and is usually just a duplicate.
+When a broker message announces a job that the worker cannot find, a background thread checks whether the order exists.
+The check is only diagnostic, so the thread skips messages when it is overloaded.
 """
 
 import threading
@@ -43,7 +43,7 @@ class UnknownOrderHandler:
         return not self._thread.is_alive()
 
     def submit(self, inbound: Inbound, orders: Sequence[str]) -> None:
-        """Queue a check of an acknowledged wake-up for which no run was claimed. Never blocks."""
+        """Queue a check of an acknowledged wake-up for which no job was claimed. Never blocks."""
         try:
             self._wakeups.put_nowait((inbound, orders))
         except Full:

@@ -1,7 +1,7 @@
-"""Reschedule or dead-letter the jobs of an order that cannot be loaded without an error or a worker crash.
+"""Handle the jobs of an order whose events cause an error or a worker crash when they are loaded.
 
-When it dead-letters a job, this module also stores a `StepFailed` event, unless the target event stream is unreadable.
-That event blocks the order until an operator acts, for example with `orderwright dlq retry`.
+Each job is either retried later or moved to the dead-letter queue. In the second case, a `StepFailed` event is also
+stored if possible. That event blocks the order until an operator acts, for example with `orderwright dlq retry`.
 """
 
 from collections.abc import Iterable
@@ -18,16 +18,16 @@ MAX_DEAD_LETTER_CRASHES = 3
 
 
 def crashes_on_load(inputs: Inputs) -> bool:
-    """Return whether several attempts to dead-letter a run in the normal way also crashed the worker."""
-    return any(run.crashes > MAX_CRASHES + MAX_DEAD_LETTER_CRASHES for run in inputs.to_start)
+    """Return whether several attempts to dead-letter a job in the normal way also crashed the worker."""
+    return any(job.crashes > MAX_CRASHES + MAX_DEAD_LETTER_CRASHES for job in inputs.to_start)
 
 
 def quarantine_request(
     reader: EventReader, order_id: str, decisions: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
 ) -> AppendRequest:
-    """Build the append request that reschedules or dead-letters these runs. Raises `StoreUnavailable`."""
+    """Build the append request that reschedules or dead-letters these jobs. Raises `StoreUnavailable`."""
     pairs = list(decisions)
-    failed = [_step_failed(run, decision, now) for run, decision in pairs if isinstance(decision, GiveUp)]
+    failed = [_step_failed(job, decision, now) for job, decision in pairs if isinstance(decision, GiveUp)]
     stream = process_stream(order_id)
     version = _stream_version(reader, stream) if failed else None
     cause = pairs[0][0]
@@ -36,17 +36,17 @@ def quarantine_request(
         expected={} if version is None else {stream: version},
         events=() if version is None else [(stream, event) for event in failed],
         meta=Meta(command_id=f"set aside:{cause.key}@{cause.epoch}", correlation_id=order_id, actor=actor),
-        settled=[failure_disposition(decision, run) for run, decision in pairs],
+        settled=[failure_disposition(decision, job) for job, decision in pairs],
     )
 
 
-def _step_failed(run: Run, decision: GiveUp, now: datetime) -> StepFailed:
-    key = run.key
+def _step_failed(job: Run, decision: GiveUp, now: datetime) -> StepFailed:
+    key = job.key
     return StepFailed(
         step=key.step,
         part=key.part,
         ordinal=key.ordinal,
-        attempts=run.attempts,
+        attempts=job.attempts,
         reason=decision.reason,
         at=now,
         unknown=decision.unknown,

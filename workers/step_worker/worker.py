@@ -49,7 +49,7 @@ class ThreadDied(Exception):
 
 
 class StepWorker:
-    """A worker that executes step runs until it is stopped and has drained.
+    """A worker that executes jobs until it is stopped and has drained.
 
     `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services` and
     `ceilings`, see `CallDispatcher`.
@@ -79,7 +79,7 @@ class StepWorker:
         self.lease = WorkerLease(store, settings.name, settings.lease, lambda: self.mailbox.put(Interrupt()))
         self.calls = CallDispatcher(
             gateways,
-            lambda run, response: self.mailbox.put(CallResult(run, response)),
+            lambda job, response: self.mailbox.put(CallResult(job, response)),
             threads=settings.threads,
             adaptive=settings.adaptive,
             ceilings=ceilings,
@@ -138,7 +138,7 @@ class StepWorker:
         self.mailbox.put(Interrupt())
 
     def run(self) -> bool:
-        """Run until stopped. Return whether all runs were finished or released within the grace period.
+        """Run until stopped. Return whether all jobs were finished or released within the grace period.
 
         Re-raises the error of a failed thread. Raises `WorkerStuck` if the loop stops making progress.
         """
@@ -149,11 +149,11 @@ class StepWorker:
                 self._check_progress(loop_thread)
             return self._result.result(timeout=max(0.0, self._stop_deadline - time.monotonic()))
         except TimeoutError:
-            runs = len(self.loop.in_flight)
-            log.warning("shutdown grace period expired; another worker will take over the remaining runs", runs=runs)
+            jobs = len(self.loop.in_flight)
+            log.warning("shutdown grace period expired; another worker will take over the remaining jobs", runs=jobs)
             return False
         except BaseException:
-            self._stop_deadline = 0.0  # do not release the runs: this must count as a crash
+            self._stop_deadline = 0.0  # do not release the jobs: this must count as a crash
             self.stop()
             loop_thread.join(1.0)
             raise
@@ -230,7 +230,7 @@ class StepWorker:
         return min(longest_s, self._settings.sweep.total_seconds())
 
     def _drain(self) -> bool:
-        """Finish calls in progress and release all other runs. Return whether that ended within the grace period."""
+        """Finish calls in progress and release all other jobs. Return whether that ended within the grace period."""
         calls_deadline = self._stop_deadline - self._settings.grace.total_seconds() / 2
         backoff = Backoff(max_s=0.3)
         self.loop.drain()

@@ -65,7 +65,7 @@ def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop
     shop.handler.execute(CancelOrder("o1"), key="c1", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
     assert manager.get(dead_letter.id).state is DeadLetterState.OBSOLETE
-    assert manager.retry([dead_letter.id], ADA)[0].message == "it is no longer open: obsolete"
+    assert manager.retry([dead_letter.id], ADA)[0].message == "the dead letter is no longer open: obsolete"
     shop.store.sql("UPDATE dead_letters SET state = 'open'")  # as if its row had been lost before the cancellation
     assert "no longer needs this step" in manager.retry([dead_letter.id], ADA)[0].message
     assert manager.get(dead_letter.id).state is DeadLetterState.OBSOLETE
@@ -180,7 +180,7 @@ def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresShop, 
     shop.store.sql(
         "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-o2', 2, 'New', 1, '{}', '{}')"
     )
-    why = "its order cannot be read: event type 'New' (schema 1) is unknown to this version"
+    why = "the dead letter's order cannot be read: event type 'New' (schema 1) is unknown to this version"
     assert {item.letter: item.would_run for item in manager.dry_run(list(ids.values()))} == {
         ids["o1"]: True,
         ids["o2"]: False,

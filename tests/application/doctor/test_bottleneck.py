@@ -28,7 +28,7 @@ def find(*, waited_s=30, running=5, saturated=(), state=State.CLOSED, **live):
 @pytest.mark.parametrize(
     ("situation", "expected"),
     [
-        ({}, "no service is at its limit"),
+        ({}, "no external service is at its concurrency limit"),
         ({"running": 0}, "no job is running"),
         ({"paused": ["capture"]}, "the capture step is paused"),
         ({"rates": {"payment": 20}}, "rates.payment allows 20 jobs"),

@@ -137,8 +137,8 @@ def test_partition_resumes_after_late_renewal() -> None:
     assert set(balancer.held()) == {"orders"}
     now[0] = LEASE_DURATION.total_seconds()
     assert balancer.held() == {}
-    assert leases._holder is not None
-    leases._renew(leases._holder)
+    assert leases._owner is not None
+    leases._renew(leases._owner)
     assert set(balancer.held()) == {"orders"}
     assert len(leases.table.rows()) == 2
     balancer.close()
@@ -152,7 +152,7 @@ def test_partitions_of_killed_process_are_redistributed() -> None:
             process.held()
     assert [len(process.held()) for process in processes] == [4, 4, 4]
     dead = processes.pop()
-    holder = dead._leases._holder
+    holder = dead._leases._owner
     assert holder is not None
     cluster.table.abandon(holder)
     for _ in range(2):

@@ -68,9 +68,9 @@ def test_dropping_unstarted_runs_keeps_responses(in_flight: ClaimedJobs) -> None
 def test_runs_are_counted_per_service(in_flight: ClaimedJobs) -> None:
     in_flight.hold(run("o1"))
     in_flight.begin([run("o1", Step.LABEL), run("o1", Step.ALLOCATE)])
-    assert in_flight.runs_by_service == {"risk": 3, "carrier": 1}
+    assert in_flight.jobs_by_service == {"risk": 3, "carrier": 1}
     in_flight.finish([run("o2").key, run("o2").key, run("stranger").key])
     in_flight.drop("o1")
-    assert +in_flight.runs_by_service == {"risk": 1}
+    assert +in_flight.jobs_by_service == {"risk": 1}
     in_flight.clear()
-    assert +in_flight.runs_by_service == {}
+    assert +in_flight.jobs_by_service == {}

@@ -102,7 +102,7 @@ def test_run_is_dead_lettered_after_too_many_crashes(shop: PostgresShop) -> None
     drive(shop, lambda: bool(shop.store.dead_letters()), shop.worker(sweep=NO_DELAY))
     assert shop.world.calls == []
     [failed] = [recorded.event for recorded in shop.store.read_orders(["s1"]) if isinstance(recorded.event, StepFailed)]
-    assert "workers crashed while processing this run" in failed.reason
+    assert "workers crashed while processing this job" in failed.reason
     assert failed.unknown
 
 
