@@ -32,7 +32,7 @@ class MessageEdited(Event, frozen=True, kw_only=True):
 
 
 class MessageDiscarded(Event, frozen=True, kw_only=True):
-    """An operator discarded a dead-lettered message, or a run of a nonexistent order. It can be restored."""
+    """An operator discarded a dead-lettered message, or a job of a nonexistent order. It can be restored."""
 
     SCHEMA = 2
 

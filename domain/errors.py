@@ -1,13 +1,4 @@
-"""Exception hierarchy. The exception class determines how a worker handles the failure.
-
-- `CommandRefused`: a business rejection, never retried.
-- `VersionConflict`: another process wrote first, so reload the events and run the command again.
-- `Transient`: retry later, using up one of the job's attempts. `Unavailable` means that the request had no effect.
-  `OutcomeUnknown` means that the worker must first ask the external service whether the request succeeded.
-- `RateLimited`, `BreakerOpen`, `StepPaused`: not the fault of this job, so no attempt is used up.
-- `Poison`: a permanent failure.
-- `Misconfigured`: stop the process.
-"""
+"""The exceptions of Orderwright. The class of an exception determines whether a worker retries the failed job."""
 
 from dataclasses import dataclass
 
@@ -37,7 +28,7 @@ class PermissionDenied(OrderwrightError):
 
 
 class VersionConflict(OrderwrightError):
-    """Another writer appended to the stream first. Reload the stream and decide again."""
+    """Another process appended to the event stream first. Reload the events and run the command again."""
 
     def __init__(self, stream: str, *, expected: int, current: int) -> None:
         self.stream = stream
@@ -47,7 +38,11 @@ class VersionConflict(OrderwrightError):
 
 
 class Transient(OrderwrightError):
-    """A temporary failure that uses up one attempt. `retry_after_s` is the requested retry delay, if any."""
+    """A temporary failure, such as an outage or a timeout. The same call may succeed later.
+
+    `retry_after_s` is the number of seconds to wait before retrying, or None if no delay was requested. A worker that
+    gets this error retries the job and counts the failure toward the job's attempt limit.
+    """
 
     def __init__(self, reason: str, *, retry_after_s: float | None = None) -> None:
         self.reason = reason
@@ -60,7 +55,7 @@ class Unavailable(Transient):
 
 
 class BreakerOpen(Unavailable):
-    """The request was not sent because the service's circuit breaker is open."""
+    """The request was not sent because the service's circuit breaker is open. This does not count as an attempt."""
 
     def __init__(self, dependency: str, *, retry_after_s: float | None = None) -> None:
         self.dependency = dependency
@@ -68,7 +63,7 @@ class BreakerOpen(Unavailable):
 
 
 class StepPaused(Unavailable):
-    """The request was not sent because an operator paused this step."""
+    """The request was not sent because an operator paused this step. This does not count as an attempt."""
 
     def __init__(self, step: str) -> None:
         self.step = step
@@ -76,15 +71,18 @@ class StepPaused(Unavailable):
 
 
 class RateLimited(Transient):
-    """The service rejected the request with a rate limit, without processing it. Workers back off."""
+    """The service rejected the request because of a rate limit, without processing it.
+
+    The worker retries later. The rejected request does not count as an attempt.
+    """
 
 
 class OutcomeUnknown(Transient):
     """The service may have processed the request. Look up its status by idempotency key before retrying.
 
-    `remembered` means that the service replayed its cached response for this key, so the error does not indicate an
-    outage. `may_duplicate` means that the service has neither lookups nor idempotency keys (SMTP), so the worker
-    repeats the request at most once.
+    `remembered` is true if the service only repeated an error that it had cached for this key. Such an error does not
+    indicate an outage. `may_duplicate` is true if the service can neither look up requests nor detect duplicates, as
+    with SMTP. The worker then repeats the request at most once.
     """
 
     def __init__(
@@ -111,11 +109,11 @@ class BrokerUnavailable(Transient):
 
 
 class Poison(OrderwrightError):
-    """A permanent failure. The run or message goes to the dead-letter queue for an operator to review."""
+    """A permanent failure. The job or message goes to the dead-letter queue for an operator to review."""
 
 
 class KeyExpired(Poison):
-    """The service has no record of an idempotency key that may have expired, so the outcome cannot be determined."""
+    """The outcome of a request cannot be determined, because the service may have deleted its idempotency key."""
 
 
 class Incident(Poison):
@@ -140,8 +138,8 @@ class UnknownEvent(Poison):
     schema: int
 
     def __str__(self) -> str:
-        return f"event type {self.type!r} (schema {self.schema}) is unknown to this version"
+        return f"event type {self.type!r} (schema {self.schema}) is unknown to this version of Orderwright"
 
 
 class Misconfigured(OrderwrightError):
-    """The process cannot run with this configuration. The message says what to change."""
+    """The configuration is invalid, so the process must stop. The message says what to change."""

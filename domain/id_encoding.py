@@ -1,10 +1,6 @@
 """Validate order IDs and SKUs, and encode them for use in stream names, locks and tables.
 
-Internal code uses only encoded IDs. Convert them with this module on input and output, and nowhere else.
-
-An ID is 1 to 64 printable characters, normalized to Unicode NFC. ASCII letters and digits encode as themselves, as do
-dots, underscores and hyphens after the first character. Everything else becomes percent-encoded UTF-8. The encoding is
-one-to-one: `%` always starts an escape, and the separators `+`, `:`, `/` and `,` never occur in an encoded ID.
+Internal code uses only encoded IDs. Encode an ID when it enters the system, and decode it only for output.
 """
 
 import re
@@ -24,7 +20,7 @@ _ENCODED = re.compile(r"(?:%[0-9A-F]{2})+")
 
 
 def validate_id(text: str, field: str = "key") -> str:
-    """Return the normalized ID. Raises `CommandRefused` for `field` if the ID is invalid."""
+    """Return the ID, normalized to Unicode NFC. Raises `CommandRefused` for `field` if it violates `ID_RULE`."""
     if len(text) <= MAX_ID_LENGTH and _PLAIN.fullmatch(text):
         return text
     if len(text) <= 4 * MAX_ID_LENGTH:  # NFC can shorten the text, but is very slow on long runs of combining marks
@@ -35,7 +31,12 @@ def validate_id(text: str, field: str = "key") -> str:
 
 
 def encode_id(text: str) -> str:
-    """Encode a validated ID, or a prefix of one."""
+    """Encode a validated ID, or a prefix of one.
+
+    ASCII letters and digits encode as themselves, as do dots, underscores and hyphens after the first character.
+    Everything else becomes percent-encoded UTF-8. The encoding is one-to-one: `%` always starts an escape, and the
+    separators `+`, `:`, `/` and `,` never occur in an encoded ID.
+    """
     if not text or _PLAIN.fullmatch(text):
         return text
     return _percent_encode(text[0], _ALPHANUMERIC) + encode_fragment(text[1:])

@@ -1,10 +1,7 @@
 """The stock aggregate: on-hand, allocated and backordered quantities of one SKU at one warehouse.
 
-Backorders are served first-in, first-out. New orders can use only what is left: `on_hand - allocated - backordered`. An
-order only allocates stock; `on_hand` falls when the parcel ships.
-
-The state grows with the number of open orders. `Ledger` is a mutable version of the state that avoids a copy for every
-command and can undo uncommitted events.
+An order allocates units, but they count as on hand until the parcel ships. Backorders are served first-in, first-out. A
+new order can use only the units that are neither allocated nor needed for a backorder.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -28,7 +25,7 @@ class StockReceived(Event, frozen=True, kw_only=True):
 
 
 class StockAllocated(Event, frozen=True, kw_only=True):
-    """Units on hand were allocated to a fulfillment."""
+    """Units on hand were allocated to a parcel."""
 
     fulfillment_id: str
     order_id: str
@@ -36,7 +33,7 @@ class StockAllocated(Event, frozen=True, kw_only=True):
 
 
 class StockBackordered(Event, frozen=True, kw_only=True):
-    """An order joined the backorder queue or changed its quantity there.
+    """An order joined the queue of orders that wait for this SKU, or changed the quantity that it waits for.
 
     `quantity` is the order's new total; the order keeps its position. A quantity of 0 keeps the position without
     blocking later orders.
@@ -53,7 +50,7 @@ class BackorderWithdrawn(Event, frozen=True, kw_only=True):
 
 
 class AllocationReleased(Event, frozen=True, kw_only=True):
-    """Units allocated to a fulfillment became available again."""
+    """Units allocated to a parcel became available again."""
 
     fulfillment_id: str
     quantity: int
@@ -97,7 +94,7 @@ class Receive(Struct, frozen=True, kw_only=True):
 
 
 class Allocate(Struct, frozen=True, kw_only=True):
-    """Allocate units to a fulfillment. Any backorder of the order must be updated with a separate command."""
+    """Allocate units to a parcel. Any backorder of the order must be updated with a separate command."""
 
     fulfillment_id: str
     order_id: str
@@ -118,14 +115,14 @@ class Leave(Struct, frozen=True, kw_only=True):
 
 
 class Release(Struct, frozen=True, kw_only=True):
-    """Release `quantity` units of a fulfillment's allocation, or all of it if None."""
+    """Release `quantity` units of a parcel's allocation, or all of it if None."""
 
     fulfillment_id: str
     quantity: int | None = None
 
 
 class ConfirmShipped(Struct, frozen=True, kw_only=True):
-    """Deduct a fulfillment's allocated units from the stock on hand."""
+    """Deduct a parcel's allocated units from the stock on hand."""
 
     fulfillment_id: str
 
@@ -255,7 +252,7 @@ def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
     if command.quantity <= 0:
         raise CommandRefused("must be at least 1", field="quantity")
     if command.quantity > stock.available_to(command.order_id):
-        raise CommandRefused("not enough in stock", field="quantity")
+        raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
     return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
 
 
@@ -279,7 +276,8 @@ class _UndoRecord(NamedTuple):
 class Ledger:
     """Mutable, versioned stock state. Applying an event takes constant time regardless of the number of open orders.
 
-    Events applied with `propose` can be undone with `take_back` until `settle` is called.
+    Unlike the immutable `Stock`, it is not copied for every command. Events applied with `propose` can be undone with
+    `take_back` until `settle` is called.
     """
 
     def __init__(self, stock: Stock | None = None, version: int = 0) -> None:

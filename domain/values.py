@@ -1,9 +1,6 @@
 """Value objects: money, addresses, order lines and quantities.
 
-Money is an integer number of minor units (cents, yen, fils) with an ISO 4217 code, never a float.
-
-Values and events opt out of garbage collector tracking (`gc=False`). They are immutable and cannot form reference
-cycles, and a replay holds thousands of them.
+Money is an integer number of minor units, such as cents, with an ISO 4217 currency code. It is never a float.
 """
 
 from collections import Counter
@@ -13,6 +10,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 
+# Values and events set `gc=False` to save garbage collection time, because a replay holds thousands of them. This is
+# safe because they are immutable and cannot form reference cycles.
 class Money(Struct, frozen=True, kw_only=True, gc=False):
     """An amount in minor units of one currency."""
 
@@ -52,9 +51,10 @@ NO_ADDRESS = Address(name="", street="", city="", country="ZZ")
 class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One line of an order. `amount` is the price of all its units at placement, in minor units.
 
-    `amount` includes `tax` and is net of `discount`. `share` is the line's part of the order-level tax and discount, so
-    the shop submitted `amount - share`. `weight_g` is the weight of all units. A `digital` line is not shipped.
-    `line_id` is the shop's own ID of the line, as submitted.
+    `amount` includes `tax`, and `discount` is already deducted from it. It also includes `share`, which is the line's
+    part of the order-level tax minus its part of the order-level discount.
+
+    `weight_g` is the weight of all units. A `digital` line is not shipped. `line_id` is the shop's own ID of the line.
     """
 
     number: int

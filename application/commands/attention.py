@@ -15,7 +15,9 @@ from orderwright.domain.process.steps.context import Changes, on_payment
 
 @dataclass(frozen=True, kw_only=True)
 class DismissItem(OrderCommand):
-    """Remove an item from the needs-attention list without changing the order. A new occurrence is listed again.
+    """Remove an item from the needs-attention list without changing the order.
+
+    If the same problem occurs again, it is listed as a new item.
 
     Args:
         order_id: The shop's order ID.

@@ -1,4 +1,4 @@
-"""Commands that compensate a customer in one action for goods that did not arrive intact."""
+"""Commands that refund or replace goods that the customer did not receive intact, such as a lost or damaged parcel."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -20,7 +20,8 @@ from orderwright.domain.values import by_line
 class ResolveParcel(SettlingCommand):
     """Reship or refund a parcel that was lost, damaged or returned to the sender.
 
-    This creates a settled return. If the goods come back later, record them with `ReceiveReturn`.
+    The command records this as a return that is already settled. If the goods come back later, record them with
+    `ReceiveReturn`.
 
     Args:
         order_id: The shop's order ID.
@@ -29,7 +30,7 @@ class ResolveParcel(SettlingCommand):
         problem: What happened. Required unless the parcel is already recorded as lost or returned.
         lines: The affected quantities by line number. Defaults to the whole parcel.
         restock: The goods are back at their warehouse: put them into stock.
-        fee: Minor units to withhold from a refund.
+        fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
@@ -140,7 +141,7 @@ class ResolveCancelledReplacement(SettlingCommand):
     Args:
         order_id: The replacement's order ID.
         resolution: A refund from the original payment, another replacement, or no compensation (required).
-        fee: Minor units to withhold from a refund.
+        fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.

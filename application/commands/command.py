@@ -75,7 +75,7 @@ class OrderCommand(ABC):
     records: ClassVar[tuple[type[Any], ...]]
     """The event types that identify this command. The audit log shows the first of them that was appended."""
     adds_stock: ClassVar[bool] = False
-    """Whether the command can add units to its `stock_streams`. The handler then replans the backordered orders."""
+    """Whether the command can add stock. The handler then schedules stock allocation for the backordered orders."""
 
     order_id: str
 
@@ -134,7 +134,7 @@ class StockCommand(ABC):
         object.__setattr__(self, "sku", id_encoding.validate_id(self.sku, "sku"))
 
     def idempotency_key(self, key: str, /) -> str:
-        """Return the key to deduplicate by, given the caller's."""
+        """Return the key that detects duplicates of this command, given the key that the caller passed."""
         return key
 
     @abstractmethod

@@ -13,14 +13,14 @@ from orderwright.domain.process.order_view import order_id_of
 
 
 def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: Mapping[str, int]) -> AppendRequest:
-    """Combine the events with the step runs that follow. Every stream that was read must be unchanged."""
+    """Build the request that stores the events and updates the job queue, provided that no stream has changed."""
     before, after = LoadedOrder.of(change.before, policy), LoadedOrder.of(change.after, policy)
     return AppendRequest(
         lock=change.before.order_id,
         expected={stream: 0 for stream, _ in change.events} | dict(change.before.versions) | dict(stock_versions),
         events=change.events,
         meta=meta,
-        wanted=sorted(run for key, run in after.desired_runs.items() if key not in before.desired_runs),
+        wanted=sorted(job for key, job in after.desired_runs.items() if key not in before.desired_runs),
         dropped=sorted(before.desired_runs.keys() - after.desired_runs.keys()),
         due_now=after.expedited(before.desired_runs),
     )

@@ -209,7 +209,7 @@ class CommandHandler:
                 return StockAddition(self.store, self.warehouses, changes, delay).book(check, dry_run=dry_run)
 
     def _not_booked(self, parts: _StockParts) -> _StockParts:
-        """Return the parts whose key is unused. Raises `KeyConflict` if one was booked with another quantity."""
+        """Return the stock changes that are not yet recorded. Raises `KeyConflict` if a recorded quantity differs."""
         booked = self.store.stock.booked_quantities({stream: meta.command_id for stream, (_, meta) in parts.items()})
         for stream, (part, _) in parts.items():
             if booked.get(stream, part.quantity) != part.quantity:
@@ -227,7 +227,7 @@ class CommandHandler:
         return cache
 
     def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
-        due = [(run.key.step, run.key.order_id) for request in requests for run in request.wanted if run.due is None]
+        due = [(job.key.step, job.key.order_id) for request in requests for job in request.wanted if job.due is None]
         self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
 
 

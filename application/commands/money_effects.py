@@ -1,4 +1,4 @@
-"""The effect of a shipment, a cancellation or a hold release on an order's money."""
+"""Calculate the charges and refunds that result from shipping a parcel, cancelling goods or releasing a hold."""
 
 from collections import Counter
 

@@ -24,7 +24,9 @@ from orderwright.domain.values import Address, Money, by_line
 
 @dataclass(frozen=True, kw_only=True)
 class CancelOrder(OrderCommand):
-    """Cancel all unshipped units, or only those in `lines`. A worker then releases the money and the stock.
+    """Cancel all unshipped units, or only those in `lines`.
+
+    A worker then voids or refunds the payment for those units and releases their stock.
 
     Args:
         order_id: The shop's order ID.

@@ -178,15 +178,16 @@ class MarkCollected(_PickupReport):
 
 @dataclass(frozen=True, kw_only=True)
 class ReportShortPick(_WarehouseReport):
-    """Report units as missing and replan them. This also writes off all unallocated stock of their SKUs.
+    """Report that units of a parcel are missing from the warehouse, so that a worker looks for other stock.
 
-    Without a key, a report of the same lines and quantities as an earlier one is a duplicate.
+    The shelf is assumed to be empty, so this also writes off the warehouse's unallocated stock of the same SKUs.
+    Without an idempotency key, a second report of the same lines and quantities is ignored as a duplicate.
 
     Args:
         order_id: The shop's order ID.
         parcel: The parcel's number. May be omitted if the order has only one.
         lines: Missing quantities by line number (from 1), such as `{2: 1}`.
-        additional: These units are missing in addition to an identical earlier report. A new key means the same.
+        additional: Count this report even if it is identical to an earlier one. A new idempotency key does the same.
     """
 
     operation = "short"
@@ -222,7 +223,7 @@ class ReportShortPick(_WarehouseReport):
 
 @dataclass(frozen=True, kw_only=True)
 class RecordDelivery(OrderCommand):
-    """Record the outcome of a parcel that the carrier no longer reports on.
+    """Record manually that a parcel was delivered, lost or returned, when the carrier's tracking does not report it.
 
     Args:
         order_id: The shop's order ID.
@@ -269,7 +270,9 @@ class RecordDelivery(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class SetParcelDetails(_WarehouseReport):
-    """Enter the data for a parcel's shipping label, and release the hold that asks for it.
+    """Set the weight, size or customs data for a parcel's shipping label.
+
+    If the order is on hold because this data was missing, the hold is released.
 
     Args:
         order_id: The shop's order ID.
@@ -293,15 +296,19 @@ class SetParcelDetails(_WarehouseReport):
             raise CommandRefused(f"must be at most 10,000,000, not {self.weight_g}", field="weight_g")
         size = None if self.size_cm is None else tuple(self.size_cm)
         if size is not None and (len(size) != 3 or not all(type(n) in {int, float} and 0 < n <= 1000 for n in size)):
-            raise CommandRefused("must be three lengths above 0 and up to 1000", field="size_cm")
+            raise CommandRefused(
+                "must be three lengths above 0 and up to 1000 cm (length, width and height)", field="size_cm"
+            )
         for entry in self.customs:
             if not re.fullmatch(HS_CODE_PATTERN, entry.hs_code):
-                raise CommandRefused(f"an HS code has 6, 8 or 10 digits, unlike {entry.hs_code!r}", field="customs")
+                raise CommandRefused(f"an HS code has 6, 8 or 10 digits, but got {entry.hs_code!r}", field="customs")
             if entry.origin_country not in COUNTRIES:
                 raise CommandRefused(f"{entry.origin_country!r} is not a country code such as DE", field="customs")
             positive(entry.line, "customs")
             if type(entry.unit_value) is not int or not 0 <= entry.unit_value <= 10**12:
-                raise CommandRefused("a value must be a whole number of minor units up to 10^12", field="customs")
+                raise CommandRefused(
+                    "a customs value must be a whole number of minor units up to 10^12", field="customs"
+                )
         return {**super().validate(), "size_cm": size, "customs": tuple(self.customs)}
 
     def stock_streams(self, _view: OrderView) -> set[str]:

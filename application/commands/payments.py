@@ -33,7 +33,8 @@ class Collection(StrEnum):
 class RefundOrder(OrderCommand):
     """Refund `lines`, the `shipping`, or an `amount` in minor units. With none of them, refund all that is left.
 
-    The part that a gift card or marketplace paid is listed as money owed. An `amount` applies to the gateway only.
+    Orderwright cannot refund money that was paid by gift card or through a marketplace. It adds that part to the
+    needs-attention list for an operator to refund. An explicit `amount` is always refunded through the payment gateway.
 
     Args:
         order_id: The shop's order ID.
@@ -96,7 +97,7 @@ class RefundOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class WithdrawRefund(OrderCommand):
-    """Withdraw the part of a refund that the gateway has not paid.
+    """Cancel the part of an approved refund that the payment gateway has not paid yet.
 
     Args:
         order_id: The shop's order ID.
@@ -228,7 +229,7 @@ class CollectPayment(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class SyncPayment(OrderCommand):
-    """Have a worker read the order's payments from the provider and record the differences.
+    """Have a worker read the order's payments from the payment provider and record the differences.
 
     Args:
         order_id: The shop's order ID.
@@ -245,7 +246,10 @@ class SyncPayment(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class SyncAfterWebhook(SyncPayment):
-    """Request a sync, unless the order's history explains the event. See `WebhookEvent` for the fields."""
+    """Request the payment's status after a webhook, unless the webhook reports a change that is already known.
+
+    See `WebhookEvent` for the fields.
+    """
 
     kind: str
     payment: str = ""

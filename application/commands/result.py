@@ -45,36 +45,36 @@ class StockChange:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Effect:
-    """What a command changes. Workers make the gateway calls afterwards."""
+    """The money and goods that a command affects. Workers call the payment gateway after the command returns."""
 
     units: tuple[Units, ...] = ()
     """The units cancelled, refunded, shipped, returned or reported missing."""
     refunded: Money | None = None
     refund_condition: str = ""
-    """What the refund waits for, in words. Empty if it is sent at once."""
+    """When the refund will be sent, such as "after the rest has shipped". Empty if it is sent immediately."""
     released: Money | None = None
     """The authorized amount that is voided because of a cancellation."""
     reduced: Money | None = None
-    """The cancelled value for which no authorization or payment is recorded."""
+    """The amount by which a cancellation lowers the total, if that money was not yet authorized or paid."""
     captured: Money | None = None
     deferred: Money | None = None
     """An amount that is captured later, because the payment allows only one capture."""
     charged: Money | None = None
     """The amount that the workers try to collect once the order has no hold."""
     prepaid: Money | None = None
-    """The value of the goods to ship that was captured at checkout or at the provider."""
+    """The amount already paid for the goods to ship, at checkout or directly at the payment provider."""
     unpaid: Money | None = None
-    """The value of the goods to ship whose payment an external refund or a lost dispute took back."""
+    """The value of goods that ship although the customer got the money back (a chargeback or an external refund)."""
     disputed: Money | None = None
     settled: Money | None = None
     """An unpaid or owed amount recorded as paid elsewhere or written off."""
     withdrawn: Money | None = None
     """An amount that will no longer be refunded."""
     owed: Money | None = None
-    """Money that an operator must return: a failed refund, or the share of a gift card or marketplace."""
+    """The amount that an operator must refund manually, as after a failed refund or a gift card payment."""
     stock: tuple[StockChange, ...] = ()
     other_orders: tuple[str, ...] = ()
-    """The orders that are replanned because they gain or lose stock."""
+    """The IDs of the orders that go through stock allocation again because they gain or lose stock."""
     parcel: int | None = None
     refund_number: int | None = None
     return_number: int | None = None
@@ -120,14 +120,17 @@ class Effect:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandResult:
-    """The outcome of one call. `effect` is empty unless the status is `applied`, or `duplicate` from a `Client`."""
+    """The result of a command.
+
+    `effect` is set if the status is `applied`. `Client` also sets it for `duplicate`. Otherwise it is empty.
+    """
 
     status: Status
     effect: Effect = field(default_factory=Effect)
     events: tuple[str, ...] = ()
     """The names of the appended events."""
     awaited: tuple[str, ...] = ()
-    """The keys of the gateway calls that a pending cancellation waits for."""
+    """The idempotency keys of the external calls that must finish before a pending cancellation can complete."""
     refusal: TooLate | None = field(default=None, compare=False)
     """The reason for `too_late`, if the request was rejected without being recorded."""
 

@@ -1,4 +1,4 @@
-"""The options and behavior shared by the commands that can settle a return."""
+"""The base class of the commands that complete a return by refunding or replacing the goods."""
 
 from abc import abstractmethod
 from collections.abc import Mapping

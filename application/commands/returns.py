@@ -1,4 +1,4 @@
-"""Commands that create, review, receive and settle the returns of an open or closed order."""
+"""Commands that create, approve, reject or cancel a return, receive its goods, and refund or exchange them."""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -205,7 +205,7 @@ class SettleReturn(SettlingCommand):
         order_id: The shop's order ID.
         number: The return's number within the order.
         resolution: A refund, a free replacement order, or no compensation (required).
-        fee: Minor units to withhold from a refund.
+        fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
@@ -241,10 +241,10 @@ class ReceiveReturn(SettlingCommand):
         number: The return's number within the order.
         restock: True puts the units back into stock, and False writes them off.
         lines: The quantities that arrived, by line number. Defaults to all outstanding units.
-        damaged: Those of the arrived units that are written off although `restock` is true.
+        damaged: The quantities that arrived damaged, by line number. They are written off even if `restock` is true.
         warehouse: Where the goods arrived. Defaults to the return's warehouse.
         resolution: Also settle the return: with a refund, a free replacement order, or no compensation.
-        fee: Minor units to withhold from a refund.
+        fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.

@@ -1,4 +1,4 @@
-"""The command that reports a change made in the shop after an order was imported."""
+"""The command that flags an order for review because it changed in the online shop after it was imported."""
 
 from dataclasses import dataclass
 
@@ -15,12 +15,13 @@ from orderwright.domain.process.steps.context import Changes, on_order, require_
 class FlagShopChange(OrderCommand):
     """Hold an order that changed in the shop, and add it to the needs-attention list.
 
-    A change that was already flagged has no effect. Nor has an expected one, such as `fulfilled` after shipping.
+    The command does nothing if the change was already flagged or is expected. For example, a shop is expected to mark
+    an order as fulfilled after Orderwright ships it.
 
     Args:
         order_id: The shop's order ID.
         change: What happened in the shop.
-        revision: Any text that tells one edit from the next. Only a keyed digest of it is stored.
+        revision: Any text that identifies this edit, such as its timestamp. Only a hash of it is stored.
     """
 
     operation = "shop-change"

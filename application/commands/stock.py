@@ -18,9 +18,12 @@ MAX_DELIVERY_ITEMS = 10_000
 
 @dataclass(frozen=True)
 class ReceiveDelivery(StockBatchCommand):
-    """Add a whole delivery in one transaction, then replan each waiting order once.
+    """Add all goods of a supplier's delivery to the stock in one transaction.
 
-    Repeating it books only the SKUs that are missing. If a SKU was booked with another quantity, nothing is booked.
+    Workers then allocate the new stock to backordered orders.
+
+    The command is safe to repeat: it skips the SKUs that were already recorded under this delivery ID. If one of them
+    was recorded with a different quantity, the command is rejected and changes nothing.
 
     Args:
         delivery: The delivery's ID, which is the idempotency key.
@@ -57,15 +60,16 @@ class ReceiveDelivery(StockBatchCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ReceiveStock(StockCommand):
-    """Add delivered units of one SKU. `delivery` is the idempotency key.
+    """Add units of one SKU from a supplier's delivery to the stock.
 
-    The orders that wait for them are replanned after the `consolidation_window_s` setting, by default immediately.
+    Workers then allocate the units to backordered orders. They do so immediately, unless the `consolidation_window_s`
+    setting specifies a delay.
 
     Args:
         warehouse: The warehouse ID.
         sku: The product's SKU.
         quantity: The number of units received.
-        delivery: The delivery's ID. It is counted once per warehouse and SKU.
+        delivery: The delivery's ID. It is the idempotency key for this warehouse and SKU.
     """
 
     operation = "receive"
@@ -86,7 +90,9 @@ class ReceiveStock(StockCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class AdjustStock(StockCommand):
-    """Add found units, or write off lost ones (negative quantity). The newest orders lose their allocation first.
+    """Correct the stock on hand: add units that were found, or write off lost units with a negative quantity.
+
+    If too few units remain for all orders, the newest orders lose their allocated stock first.
 
     Args:
         warehouse: The warehouse ID.

@@ -18,7 +18,7 @@ from orderwright.domain.process.steps.context import StockBook, backordered_else
 
 
 class Booking(NamedTuple):
-    """The append requests of a stock command, and the IDs of the orders that are replanned because of it."""
+    """The append requests of a stock command, and the IDs of the orders that need a new stock allocation."""
 
     requests: Sequence[AppendRequest]
     orders: Sequence[str]
@@ -26,7 +26,7 @@ class Booking(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StockAddition:
-    """One attempt to book `changes`, which are keyed by stream. Waiting orders are replanned after `delay`."""
+    """One attempt to store `changes`, which are keyed by stream. Backordered orders get the stock after `delay`."""
 
     store: TransactionalStore
     warehouses: Sequence[str]
@@ -60,7 +60,7 @@ class StockAddition:
                 expected = {stream: book.version(stream)}
                 stored = [(stream, event) for event in events]
                 requests.append(AppendRequest(lock=stream, expected=expected, events=stored, meta=meta))
-                # A scan must not postpone an order that earlier scans already cover, or it could wait forever.
+                # Do not postpone an order that the existing stock already covers, or it could wait forever.
                 covered = book[stream].available() if self.delay else 0
                 book.apply(stream, events)
                 elsewhere += backordered_elsewhere(book, stream, at_other_warehouses(stream, self.warehouses), covered)

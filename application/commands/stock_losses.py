@@ -1,4 +1,4 @@
-"""Write off stock and, in the same transaction, update the orders for which that stock was reserved."""
+"""Write off stock and, in the same transaction, update the orders to which that stock was allocated."""
 
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
@@ -25,7 +25,7 @@ MAX_ORDERS = 1_000  # per transaction
 
 
 class StockLoss:
-    """One attempt to book a negative stock adjustment."""
+    """One attempt to store a negative stock adjustment."""
 
     def __init__(self, store: TransactionalStore, policy: Policy, stream: str, adjust: stocks.Adjust) -> None:
         self._store = store
@@ -52,7 +52,7 @@ class StockLoss:
         return booking
 
     def _lost_allocations(self, stock: stocks.Stock) -> dict[str, int]:
-        """Return the units to take from each fulfillment, skipping parcels that can no longer change."""
+        """Return the units to take from each parcel, skipping those that can no longer change."""
         spared: set[str] = set()
         while True:
             found = allocations_to_remove(stock, self._adjust, spared)

@@ -30,7 +30,7 @@ def positive(value: int, field: str) -> int:
 
 
 def checked_lines(lines: Lines | None) -> Lines | None:
-    """Sort and sum the lines. None means all units, so an empty selection is rejected instead of widened."""
+    """Sort and sum the lines. None means all units. An empty selection is rejected, so that it never means all."""
     if lines is None:
         return None
     pairs = list(lines.items() if isinstance(lines, Mapping) else lines)

@@ -1,7 +1,7 @@
 """Store validated submissions as orders. An order is accepted once its first event is committed.
 
-Intake is idempotent by order ID: resubmitting the same content returns `AlreadyKnown`, and different content is
-rejected. A caller can therefore always retry after a lost response or `StoreUnavailable`.
+Submitting an identical order again has no effect, and a different order with the same ID is rejected. A caller can
+therefore always retry after a lost response or a database outage.
 
 After the commit, this module notifies the workers through the message broker. If the broker fails, it logs the error
 and pauses notifications. This only delays the orders, because a separate process sends missed notifications later.
@@ -184,7 +184,7 @@ class Intake:
             if result.outcome == "appended"
         ]
         self._wake_workers(
-            [(run.key.step, event.order_id) for event, request in new for run in request.wanted if run.due is None]
+            [(job.key.step, event.order_id) for event, request in new for job in request.wanted if job.due is None]
         )
         return {event.order_id: Order(placed=event, holds={}) for event, _ in new}
 
@@ -254,7 +254,9 @@ class Intake:
         except Exception as error:  # noqa: BLE001 - the orders are already committed
             self._cooldown_until = self._clock() + COOLDOWN_S
             log.warning(
-                "orders accepted, but wake-ups failed; the relay will retry", orders=len(steps), reason=str(error)
+                "orders accepted, but notifying the workers failed; the relay process will notify them later",
+                orders=len(steps),
+                reason=str(error),
             )
 
 

@@ -1,7 +1,4 @@
-"""Open a file, pipe or terminal to read orders from.
-
-Reads are unbuffered, so a blocked reader thread holds no lock that would prevent the program from exiting.
-"""
+"""Open a file, pipe or terminal to read orders from."""
 
 import os
 import stat
@@ -18,7 +15,10 @@ class UnreadableSourceError(OrderwrightError):
 
 
 def open_source(name: str) -> FileIO:
-    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure."""
+    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure.
+
+    The file is unbuffered. A thread that waits in a buffered read holds a lock that prevents the program from exiting.
+    """
     label = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
     try:
         file = FileIO(os.dup(0)) if name == "-" else FileIO(name)

@@ -1,4 +1,4 @@
-"""The port through which the intake reads the transactional outbox, a table in the shop application's database."""
+"""The interface for reading submitted orders from a transactional outbox table in the shop's own database."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -13,9 +13,9 @@ class OutboxStatus:
     """The status of an order in the outbox.
 
     Attributes:
-        state: `pending` until the intake forwards the order. An identical repeat of an order is also `accepted`.
+        state: `pending` until Orderwright accepts or rejects the order. An identical resubmission is also `accepted`.
         errors: The reasons for a rejection.
-        dead_letter_id: The dead letter that holds a rejected order.
+        dead_letter_id: For a rejected order, the ID of its entry in the dead-letter queue.
     """
 
     state: Literal["pending", "accepted", "rejected"]

@@ -1,11 +1,7 @@
-"""Submit a large order file using several processes that validate and encrypt in parallel but commit in file order.
+"""Submit a large order file using several processes.
 
-Commit order matters because earlier orders get scarce stock first.
-
-    parent    reads the file, distributes numbered batches and adds up the results
-    child     validates and encrypts batch 7, waits for batch 6 to commit, commits 7 and unblocks 8
-
-Children are forked to avoid startup cost. Each opens its own database connection.
+The parent process reads the file and distributes batches of orders. Child processes validate and encrypt the batches in
+parallel. They commit the batches in file order, because earlier orders get scarce stock first.
 """
 
 import os
@@ -105,7 +101,8 @@ class CommitSequencer:
 class ProcessPool:
     """Context manager for the child processes. Create it while the parent is still single-threaded.
 
-    Raises `OSError` if the system cannot provide semaphores or processes.
+    The children are forked to avoid startup cost, and each opens its own database connection. Raises `OSError` if the
+    system cannot provide semaphores or processes.
     """
 
     def __init__(self, count: int, open_intake: OpenIntake, settings: SubmitSettings) -> None:

@@ -1,8 +1,7 @@
 """Reconcile recorded payments with the payment gateway's ledger, entry by entry.
 
-The first pass reads the ledger page by page and reloads the payments on each page, so that it can recognize a capture
-or refund that is still in progress. The second pass checks that the ledger contains every payment operation that
-completed before reconciliation started. Memory use grows by one integer per ledger entry.
+The first pass checks that every ledger entry has a matching payment event. The second pass checks that the ledger
+contains every payment operation that completed before reconciliation started.
 """
 
 from collections import Counter
@@ -40,23 +39,27 @@ class PaymentReconciler:
     _ledger_key_hashes: set[int] = field(default_factory=set)
 
     def compare(self) -> Iterator[Difference]:
-        """Yield differences for ledger entries, then for operations missing from the ledger."""
+        """Yield differences for ledger entries, then for operations missing from the ledger.
+
+        Payments are reloaded for each page of the ledger, in order to recognize captures and refunds that are still in
+        progress. Memory use grows by one integer per ledger entry.
+        """
         started, mark = self.store.now(), self.store.low_water_mark()
         for page in self.statement:
             yield from self._compare_page(page)
         yield from self._missing_from_ledger(started, mark)
 
     def _compare_page(self, page: Sequence[LedgerEntry]) -> Iterator[Difference]:
-        operations = self._load_operations({ledgers.order_of(movement.key) for movement in page})
+        operations = self._load_operations({ledgers.order_of(entry.key) for entry in page})
         now = self.store.now()
-        for movement in page:
-            self.gateway_totals[movement.operation, movement.amount.currency] += movement.amount.amount
-            if hash(movement.key) in self._ledger_key_hashes:
-                yield ledgers.duplicate_entry(movement)
+        for entry in page:
+            self.gateway_totals[entry.operation, entry.amount.currency] += entry.amount.amount
+            if hash(entry.key) in self._ledger_key_hashes:
+                yield ledgers.duplicate_entry(entry)
                 continue
-            self._ledger_key_hashes.add(hash(movement.key))
+            self._ledger_key_hashes.add(hash(entry.key))
             difference = ledgers.compare_entry(
-                movement, operations.get(movement.key), now=now, grace_period=self.grace_period
+                entry, operations.get(entry.key), now=now, grace_period=self.grace_period
             )
             if difference:
                 yield difference

@@ -51,7 +51,7 @@ class ProviderReconciler:
     _checksums: Counter[int] = field(default_factory=Counter)
 
     def compare(self) -> Iterator[Difference]:
-        """Yield differences for the provider's payments, then for payments that are shared or exist only here."""
+        """Yield differences for listed payments, then for payments that two orders share or that the provider lacks."""
         mark = self.store.low_water_mark()
         for page in self.provider.pages(self.since):
             self.compared += len(page)

@@ -1,8 +1,4 @@
-"""Detect duplicate keys in a JSON object, which different parsers resolve differently.
-
-Each key needs one colon, so a document with no more colons than parsed fields has no duplicates. Extra colons may be
-inside strings, so in that case the document is parsed again with its key-value pairs preserved.
-"""
+"""Detect duplicate keys in a submitted JSON order. They are rejected because parsers disagree on which value to use."""
 
 import json
 from collections.abc import Sequence
@@ -12,7 +8,11 @@ from orderwright.application.submission.schema import OrderSubmission
 
 
 def has_duplicate_keys(raw: bytes, order: OrderSubmission) -> bool:
-    """Return whether `raw` repeats a key. `order` was parsed from it, so its size and depth are already bounded."""
+    """Return whether `raw` repeats a key. `order` was parsed from it, so its size and depth are already bounded.
+
+    Each key needs one colon, so a document with no more colons than parsed fields has no duplicates. Extra colons may
+    be inside strings, so in that case the document is parsed again with its key-value pairs preserved.
+    """
     return raw.count(b":") > _field_count(order) and _has_duplicates(raw)
 
 

@@ -1,6 +1,7 @@
 """Validate the free-text notes that operators attach to their actions.
 
-These notes have the same retention period as the notes on a submitted order, so they must pass the same checks.
+Like the note on a submitted order, these notes are stored with the order. They must therefore pass the same checks,
+such as containing no card number.
 """
 
 from pydantic import TypeAdapter, ValidationError

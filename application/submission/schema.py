@@ -1,9 +1,7 @@
 """Pydantic models that define an order submission.
 
-The models are strict because accepted data is stored permanently. Strings and integers are bounded, characters that a
-terminal, database or spreadsheet could interpret are forbidden, and unknown fields are rejected. Amounts are integer
-minor units of the order's currency. Short text fields of type `Label` are stored unencrypted, so they must not contain
-an email address.
+Validation is strict because accepted data is stored permanently. The models reject unknown fields, oversized values and
+control characters. Amounts are integers in minor currency units, such as cents.
 
 The models validate individual fields. Use `parse_order`, which also checks the document as a whole.
 """
@@ -70,6 +68,7 @@ Key = Annotated[
 CustomerId = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=254)]
 Email = Annotated[str, Field(pattern=EMAIL_PATTERN, max_length=254)]
 Language = Annotated[str, Field(pattern=LANGUAGE_PATTERN), AfterValidator(lambda tag: tag.replace("_", "-"))]
+# These short texts are stored unencrypted, so their pattern excludes email addresses.
 Label = Annotated[str, Field(pattern=LABEL_PATTERN, max_length=100)]
 Text = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=200)]
 Note = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=1_000)]

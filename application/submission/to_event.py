@@ -26,7 +26,7 @@ from orderwright.domain.values import NO_ADDRESS, Address, Money, OrderLine
 
 _ADDRESS_SEPARATORS = re.compile(r"[\s,.]")
 _UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax", "shop_order_id"}
-"""`shipping_tax` only breaks `tax` down, and a shop that starts to send it may resubmit older orders."""
+"""Fields that may differ in a resubmission. For example, a shop may start to send `shipping_tax` for older orders."""
 
 
 def content_hash(order: OrderSubmission) -> str:
@@ -45,7 +45,10 @@ def content_hash(order: OrderSubmission) -> str:
 
 
 def _shipment_hash(order: OrderSubmission) -> str:
-    """Hash only what ships where, because a shop's CSV and JSON differ in detail, line order and even currency."""
+    """Hash only the goods, address and shipping service.
+
+    A shop's CSV and JSON exports of the same order differ in other details, line order and even currency.
+    """
     units = Counter[str]()
     for line in order.lines:
         units[line.sku] += line.quantity

@@ -1,7 +1,7 @@
-"""Validate an order's total, and prorate its order-level tax and discount.
+"""Validate an order's total, and distribute its order-level tax and discount over the order lines.
 
-In the stored event, the prorated lines, shipping and fees add up to the total, so partial payment captures and
-cancellations are exact to the cent.
+The adjusted lines, shipping and fees add up exactly to the total. Charging or cancelling part of an order therefore
+causes no rounding errors.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,7 +35,10 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
     if settled > order.total:
         yield FieldError(field="settled", reason="is more than the total")
     if order.payment is None and settled < order.total:
-        yield FieldError(field="payment", reason="is missing; it is required unless the order is free or fully settled")
+        yield FieldError(
+            field="payment",
+            reason="is missing; it is required unless the order is free or fully settled (paid outside the gateway)",
+        )
 
 
 def _describe_mismatch(order: OrderSubmission, expected: int) -> str:

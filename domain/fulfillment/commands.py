@@ -21,7 +21,7 @@ class Create(Struct, frozen=True, kw_only=True):
 
 
 class StartLabel(Struct, frozen=True, kw_only=True):
-    """Record the intent to buy a shipping label. `address` is the version of the shipping address."""
+    """Record that a shipping label is about to be requested. `address` counts the order's address changes so far."""
 
     at: datetime
     address: int = 0
@@ -40,7 +40,7 @@ class RecordLabel(Struct, frozen=True, kw_only=True):
 
 
 class RecordLabelVoided(Struct, frozen=True, kw_only=True):
-    """Record that the current label was voided at the provider."""
+    """Record that the current label was voided directly at the shipping provider."""
 
     at: datetime
 
@@ -63,7 +63,7 @@ class RecordLabelRefused(Struct, frozen=True, kw_only=True):
 
 
 class StartPick(Struct, frozen=True, kw_only=True):
-    """Record the intent to ask the warehouse to ship the parcel by `due`."""
+    """Record that the warehouse is about to be asked to ship the parcel by `due`."""
 
     due: datetime
     at: datetime
@@ -86,7 +86,7 @@ class ReportReady(Struct, frozen=True, kw_only=True):
 
 
 class StartStandDown(Struct, frozen=True, kw_only=True):
-    """Record the intent to cancel a pick request."""
+    """Record that the warehouse is about to be asked to cancel the pick."""
 
     at: datetime
 
@@ -121,7 +121,7 @@ class ReportShipped(Struct, frozen=True, kw_only=True):
 
 
 class StartHandOver(Struct, frozen=True, kw_only=True):
-    """Record the intent to hand the parcel over to the carrier."""
+    """Record that the carrier is about to be asked to accept the parcel."""
 
     at: datetime
 
@@ -170,14 +170,14 @@ class ReportShortPick(Struct, frozen=True, kw_only=True):
 
 
 class StandDown(Struct, frozen=True, kw_only=True):
-    """Cancel the fulfillment. Rejected if the carrier has, or may have, the parcel."""
+    """Cancel the parcel. The command is rejected if the carrier has, or may have, the parcel."""
 
     reason: str
     at: datetime
 
 
 class StartLabelRefund(Struct, frozen=True, kw_only=True):
-    """Record the intent to refund an unused label.
+    """Record that the refund of an unused label is about to be requested.
 
     `address` is the current version of the shipping address. A label for an earlier version is refunded and replaced.
     """

@@ -181,7 +181,7 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
     if fulfillment.open == "label":
         raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
     if fulfillment.tracking and not fulfillment.voided:
-        raise CommandRefused("the parcel already has a label; to replace it, void it at the provider first")
+        raise CommandRefused("the parcel already has a label; to replace it, void it at the shipping provider first")
     if unknown := {entry.line for entry in command.customs} - {units.line for units in fulfillment.units}:
         raise CommandRefused(f"the parcel does not contain line {min(unknown)}", field="customs")
     return [ParcelDetailsSet(weight_g=weight_g, size_cm=size_cm, customs=customs, by=command.by, at=command.at)]
@@ -211,7 +211,7 @@ def _record_delivery_outcome(
 
 
 def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    """Remove units from the parcel. A short pick that leaves it empty cancels the fulfillment."""
+    """Remove units from the parcel. A short pick that leaves it empty cancels the parcel."""
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
     if fulfillment.open:

@@ -1,4 +1,7 @@
-"""Events of the fulfillment aggregate. They are stored permanently, so a schema change needs an upcaster."""
+"""Events of the fulfillment aggregate.
+
+Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
+"""
 
 from datetime import datetime
 from typing import Literal
@@ -36,7 +39,10 @@ class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults
 
 
 class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """A shipping label is about to be requested. `address` is the shipping address version, 0 for the original."""
+    """A shipping label is about to be requested.
+
+    `address` identifies the shipping address on the label: 0 is the original address, 1 the first change, and so on.
+    """
 
     SCHEMA = 2
 
@@ -52,8 +58,9 @@ class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True)
 class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A shipping label was purchased.
 
-    If `followed` is false, staff buy the label manually and `tracking` is only an internal name for the parcel.
-    `voidable` means that people can void the label at the provider.
+    `followed` is true if Orderwright can track the parcel. If it is false, staff buy the label manually and `tracking`
+    is only an internal name for the parcel. `voidable` is true if staff can void the label directly at the shipping
+    provider.
     """
 
     SCHEMA = 3
@@ -83,7 +90,7 @@ class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
 
 
 class LabelVoided(TimelineEvent, frozen=True, kw_only=True):
-    """The shipping label was voided at the provider, not by Orderwright."""
+    """The shipping label was voided directly at the shipping provider, not by Orderwright."""
 
     tracking: str
     at: datetime
@@ -110,7 +117,7 @@ class ParcelDetailsSet(TimelineEvent, frozen=True, kw_only=True):
 
 
 class PickStarted(TimelineEvent, frozen=True, kw_only=True):
-    """The parcel is about to be sent to the warehouse service or the pick list. It should ship by `due`."""
+    """A warehouse service or the shop's staff are about to be asked to pick the parcel and ship it by `due`."""
 
     key: str
     ordinal: int
@@ -288,7 +295,7 @@ class UnitsTakenOut(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ShortPicked(TimelineEvent, frozen=True, kw_only=True):
-    """Units could not be found in the warehouse. The order allocates them again."""
+    """Units of the parcel could not be found in the warehouse. A worker then tries to allocate other stock for them."""
 
     units: tuple[Units, ...]
     cause: str
@@ -300,7 +307,7 @@ class ShortPicked(TimelineEvent, frozen=True, kw_only=True):
 
 
 class StoodDown(TimelineEvent, frozen=True, kw_only=True):
-    """The fulfillment was cancelled before the handover to the carrier."""
+    """The parcel was cancelled before it was handed over to the carrier."""
 
     reason: str
     at: datetime

@@ -1,6 +1,6 @@
 """Business rules for warehouse picking: request or cancel a pick, split a parcel, and mark it as shipped.
 
-The rules allow for a warehouse that reports a shipment twice, or long after the parcel was cancelled.
+These rules also handle a shipment that a warehouse reports twice, or long after the parcel was cancelled.
 """
 
 from collections.abc import Sequence

@@ -54,7 +54,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `followed`: the configured carrier can track the parcel.
     - `is_numbered`: `tracking` is a real tracking number at `carrier`.
     - `label_error`: the carrier's code if it rejected the latest label request.
-    - `voidable`, `voided`: the current label can be, or was, voided at the provider.
+    - `voidable`, `voided`: the current label can be, or was, voided at the shipping provider.
     - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
     """
 
@@ -99,7 +99,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         return self.created is not None and self.created.sender == "customer"
 
     def open_ordinal(self) -> int:
-        """Return the ordinal of the pending call, or 0 if there is none."""
+        """Return the sequence number of the pending call among the calls of its kind, or 0 if none is pending."""
         match self.open:
             case None:
                 return 0
@@ -123,7 +123,10 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         return (self.stood_down and self.tracking) or self.spare
 
     def as_reported(self, event: SentAnyway) -> "Fulfillment":
-        """Return a cancelled parcel as it shipped, for display. The state keeps the cancelled label for its refund."""
+        """Return a copy of a cancelled parcel with the tracking data of its actual shipment, for display.
+
+        The aggregate's state keeps the original tracking number, which is needed to refund the unused label.
+        """
         parcel = replace(self, left_at=event.at)
         if event.tracking == self.tracking:
             return parcel

@@ -1,7 +1,7 @@
 """Business rules for cancelling an order or individual lines.
 
-A partial cancellation removes the units that are cheapest to cancel: first units not yet assigned to a warehouse, then
-backordered units, then units in the most recently planned parcels. A parcel still ships with its remaining units.
+A partial cancellation first removes units that are not yet assigned to a warehouse, then backordered units, and finally
+units in the newest parcels. A parcel still ships with its remaining units.
 """
 
 from collections import Counter
@@ -29,7 +29,7 @@ TOO_LATE = "everything was handed over to the carrier"
 
 
 class _Selection(Struct, frozen=True, kw_only=True):
-    """The units selected for cancellation and the effect on the plan. See `LinesCancelled`."""
+    """The units selected for cancellation and the effect on parcels and backorders. See `LinesCancelled`."""
 
     units: tuple[Units, ...]
     stood_down: tuple[str, ...]

@@ -56,7 +56,7 @@ class PlanFulfillment(Struct, frozen=True, kw_only=True):
 class RequestCancellation(Struct, frozen=True, kw_only=True):
     """Request the cancellation of `units`, or of the whole order if `units` is empty.
 
-    `handed_over` holds the IDs of the fulfillments that can no longer be cancelled.
+    `handed_over` holds the IDs of the parcels that can no longer be cancelled.
     """
 
     reason: CancelReason
@@ -70,7 +70,7 @@ class RequestCancellation(Struct, frozen=True, kw_only=True):
 class CancelOpenLines(Struct, frozen=True, kw_only=True):
     """Cancel the requested units that have not been handed over.
 
-    The caller removes them from their fulfillments in the same append. If everything has shipped since the request, the
+    The caller removes them from their parcels in the same transaction. If everything has shipped since the request, the
     result is `CancellationRefused`.
     """
 
@@ -98,7 +98,7 @@ class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
 
 
 class ReduceAssignment(Struct, frozen=True, kw_only=True):
-    """Remove units from a fulfillment so that they are planned again."""
+    """Remove units from a parcel, so that a worker allocates stock for them again."""
 
     fulfillment_id: str
     units: tuple[Units, ...]
@@ -106,7 +106,7 @@ class ReduceAssignment(Struct, frozen=True, kw_only=True):
 
 
 class CloseOrder(Struct, frozen=True, kw_only=True):
-    """Close the order. `undelivered` holds the IDs of lost or returned fulfillments."""
+    """Close the order. `undelivered` holds the IDs of lost or returned parcels."""
 
     at: datetime
     undelivered: frozenset[str] = frozenset()

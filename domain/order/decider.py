@@ -1,7 +1,7 @@
 """Business rules for an order: placement, risk assessment, holds, fulfillment planning and closing.
 
-The order never reads another aggregate; commands carry what it needs, such as the shipped parcels. Cancellation rules
-are in `domain.order.cancellation`.
+These rules never load the state of payments or parcels. Instead, each command includes the data that its rule needs,
+such as which parcels have shipped.
 """
 
 from collections import Counter

@@ -1,4 +1,7 @@
-"""Events of the order aggregate. They are stored permanently, so a schema change needs an upcaster."""
+"""Events of the order aggregate.
+
+Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
+"""
 
 from datetime import datetime
 from enum import StrEnum
@@ -99,11 +102,14 @@ class Backorder(Struct, frozen=True, kw_only=True, gc=False):
 class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An order was accepted.
 
-    `customer` is a pseudonym that identifies the encryption key of `person`. Lines, shipping and fees add up to
-    `total`. The order-level `tax` and `discount` are already included and are for display only. `settled` lists the
-    parts of the total paid outside the gateway. The order is neither charged nor shipped before `not_before`. `letters`
-    lists the optional customer emails enabled for the order. Captures and refunds are multiples of `amount_step`.
-    `pickup_at` is the warehouse at which the customer collects the order.
+    `person` holds the encrypted personal data. `customer` is a pseudonym that identifies its encryption key.
+
+    Lines, shipping and fees add up to `total`. The order-level `tax` and `discount` are already included and are for
+    display only. `settled` lists the parts of the total that are paid outside the payment gateway. `amount_step` is the
+    smallest increment, in minor units, in which the gateway can capture or refund money.
+
+    The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
+    for the order. `pickup_at` is the warehouse at which the customer collects the order.
     """
 
     SCHEMA = 5
@@ -241,7 +247,7 @@ class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defau
 
 
 class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
-    """A cancellation came too late because the goods were already handed over."""
+    """A cancellation came too late because the goods were already handed over to the carrier."""
 
     reason: CancelReason
     why: str
@@ -256,8 +262,8 @@ class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
 class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """Some or all units of the order were cancelled.
 
-    `stood_down` lists the cancelled fulfillments and `reduced` those that continue with fewer units. `backorders`
-    replaces all earlier backorders.
+    `stood_down` lists the IDs of the cancelled parcels. `reduced` lists the parcels that will ship with fewer units.
+    `backorders` replaces all earlier backorders.
     """
 
     SCHEMA = 2
@@ -303,7 +309,7 @@ class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
 
 
 class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True):
-    """Units were removed from a fulfillment and will be planned again."""
+    """Units were removed from a parcel. They will be allocated to another parcel or backordered."""
 
     fulfillment_id: str
     units: tuple[Units, ...]

@@ -51,7 +51,7 @@ class Order(Struct, frozen=True, kw_only=True):
     - `address`: the number of address changes. `former_people` holds the personal data before each change.
     - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
     - `rule_holds`: the ordinal and reason of each hold that the shop's hold rule placed, including released holds.
-    - `planned_at`: None if planning is due immediately, as for a new order or after a hold is released.
+    - `planned_at`: None if stock allocation is due immediately, as for a new order or after a hold is released.
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
     - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
@@ -107,7 +107,7 @@ class Order(Struct, frozen=True, kw_only=True):
         return has_backordered_units(self.backorders)
 
     def to_plan(self) -> tuple[Units, ...]:
-        """Return the unplanned and backordered units, which the next plan must cover."""
+        """Return the unplanned and backordered units, which still need a stock allocation."""
         return self.open_units
 
 

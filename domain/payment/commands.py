@@ -10,7 +10,7 @@ from orderwright.domain.values import Money, Units
 
 
 class StartAuthorization(Struct, frozen=True, kw_only=True):
-    """Record the intent to authorize `amount`. An empty `token` means the order's original payment method."""
+    """Record that an authorization is about to be requested. An empty `token` means the original payment method."""
 
     order_id: str
     amount: Money
@@ -39,7 +39,7 @@ class RecordDeclined(Struct, frozen=True, kw_only=True):
 
 
 class StartCapture(Struct, frozen=True, kw_only=True):
-    """Record the intent to capture payment for a parcel.
+    """Record that the payment for a parcel is about to be captured.
 
     `allowance` is the value of all parcels handed over so far, which total captures never exceed. For `last` and
     `along`, see `CaptureStarted`.
@@ -82,7 +82,7 @@ class SettleParcel(Struct, frozen=True, kw_only=True):
 
 
 class StartVoid(Struct, frozen=True, kw_only=True):
-    """Record the intent to void the remainder of the authorization."""
+    """Record that the remainder of the authorization is about to be voided."""
 
     order_id: str
     at: datetime
@@ -115,7 +115,7 @@ class PromiseRefund(Struct, frozen=True, kw_only=True):
 
 
 class StartRefund(Struct, frozen=True, kw_only=True):
-    """Record the intent to pay the refund `Share` that has this run ordinal."""
+    """Record that part of a refund is about to be sent to the gateway. `ordinal` identifies that `Share`."""
 
     ordinal: int
     at: datetime

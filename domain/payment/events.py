@@ -1,4 +1,7 @@
-"""Events of the payment aggregate. They are stored permanently, so a schema change needs an upcaster."""
+"""Events of the payment aggregate.
+
+Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
+"""
 
 from datetime import datetime
 from enum import StrEnum
@@ -30,7 +33,7 @@ class RefundReason(StrEnum):
 
 
 class LedgerEffect(NamedTuple):
-    """The state in which an event leaves the gateway operation under its `key`. Reconciliation reads this.
+    """How an event changes the status of a payment gateway operation. Reconciliation uses this information.
 
     `operation` is None for an event that can end any operation. A "done" event has `reference` and `amount`.
     """
@@ -65,8 +68,9 @@ class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_def
 class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """The gateway authorized the payment.
 
-    `one_capture` means that the first capture releases the remainder. `one_use` means that the payment method cannot be
-    charged again. If the shop's checkout already captured the full amount, `taken` is the reference of that capture.
+    `one_capture` is true if only one capture is possible, after which the gateway releases the rest of the amount.
+    `one_use` is true if the payment method cannot be charged again. If the shop's checkout already captured the full
+    amount, `taken` is the gateway's ID of that capture.
     """
 
     SCHEMA = 2
@@ -120,8 +124,8 @@ class ParcelShare(Struct, frozen=True, kw_only=True, gc=False):
 class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A capture is about to be requested for a shipped parcel.
 
-    `last` marks the final capture from this authorization. `along` lists the parts of `amount` that pay for other
-    parcels.
+    `last` is true for the final capture from this authorization. If this capture also pays for other parcels, `along`
+    lists them with their parts of `amount`.
     """
 
     SCHEMA = 2
@@ -199,7 +203,10 @@ class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class Voided(BasePaymentEvent, frozen=True, kw_only=True):
-    """The uncaptured remainder of the authorization was released. `amount` is 0 for an `UnusedPayment`."""
+    """The uncaptured remainder of the authorization was released.
+
+    If `amount` is 0, the void cancelled a checkout payment that the order never used.
+    """
 
     LEDGER = LedgerEffect("done", "void")
 
@@ -226,10 +233,10 @@ class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """A refund was approved. Its amount is reserved before the gateway is called.
+    """A refund was approved but not yet sent to the gateway. No other refund can use the same money.
 
-    Each share is refunded against the capture of its parcel. `units` and `shipping` (in minor units) optionally record
-    what the refund covers.
+    Each parcel is charged separately, so `shares` lists how much to refund from each parcel's charge. `units` and
+    `shipping` (in minor units) optionally record what the refund covers.
     """
 
     LEDGER = None
@@ -252,7 +259,7 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
 
 
 class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
-    """One share of a refund is about to be requested. `number` refers to the `RefundPromised` event."""
+    """The gateway is about to be asked to pay one parcel's part of a refund. `number` identifies the refund."""
 
     LEDGER = LedgerEffect("open", "refund")
 
@@ -267,7 +274,7 @@ class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class RefundPending(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway accepted one share of a refund and will pay it later. Other payment operations continue."""
+    """The gateway accepted one parcel's part of a refund and will pay it later. Other payment operations continue."""
 
     LEDGER = None
 
@@ -282,7 +289,7 @@ class RefundPending(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway paid one share of a refund."""
+    """The gateway paid one parcel's part of a refund."""
 
     LEDGER = LedgerEffect("done", "refund")
 
@@ -332,7 +339,7 @@ class RefundBounced(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
-    """An operator marked a share of a refund as paid `elsewhere` or `withdrawn`."""
+    """An operator withdrew one parcel's part of a refund, or recorded that it was paid outside the gateway."""
 
     LEDGER = None
 
@@ -380,7 +387,7 @@ class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class OutcomeUnknown(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway may have processed the request `key` but did not confirm it. A status lookup precedes any retry."""
+    """The gateway may have processed a request but did not confirm it. The worker checks its status before a retry."""
 
     LEDGER = None
 
@@ -407,7 +414,7 @@ class OperationNotDone(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class PaymentSyncRequested(BasePaymentEvent, frozen=True, kw_only=True):
-    """The payment must be read from the provider before more money or goods move."""
+    """A worker must fetch the payment's status from the payment provider. Payments and shipments wait until then."""
 
     LEDGER = None
 
@@ -419,14 +426,20 @@ class PaymentSyncRequested(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class UnusedPayment(Struct, frozen=True, kw_only=True, gc=False):
-    """A checkout payment that the order has not accepted. `amount` is authorized; it is 0 until the customer pays."""
+    """A payment from the shop's checkout that the order does not use.
+
+    `amount` is the authorized amount, which is 0 until the customer completes the payment.
+    """
 
     token: str
     amount: Money
 
 
 class PaymentSynced(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """The payment was compared with the provider's state. `unused` payments are voided when the order ends."""
+    """A worker compared the recorded payment with the payment provider's data.
+
+    `unused` lists the checkout payments that the order does not use. They are voided when the order ends.
+    """
 
     LEDGER = None
 
@@ -438,10 +451,11 @@ class PaymentSynced(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=T
 
 
 class CapturedExternally(BasePaymentEvent, frozen=True, kw_only=True):
-    """The provider captured money on `payment` that Orderwright did not request. It pays for the next parcels.
+    """Money was captured at the payment provider without a request from Orderwright. It pays for the next parcels.
 
-    `from_authorization` is the part, in minor units, that came from the current authorization. Refunds use `capture_id`
-    in place of a fulfillment ID.
+    `payment` is the provider's payment ID. `from_authorization` is the part of `amount`, in minor units, that came from
+    the order's current authorization. If this money is refunded later, the refund events have `capture_id` as their
+    `fulfillment_id`.
     """
 
     LEDGER = None
@@ -457,7 +471,7 @@ class CapturedExternally(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class VoidedExternally(BasePaymentEvent, frozen=True, kw_only=True):
-    """The remainder of the current authorization expired or was released at the provider."""
+    """The remainder of the current authorization expired or was released directly at the payment provider."""
 
     LEDGER = None
 
@@ -473,7 +487,10 @@ class VoidedExternally(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class RefundedExternally(BasePaymentEvent, frozen=True, kw_only=True):
-    """The provider issued the refund `reference` on `payment` without a request from Orderwright."""
+    """The payment provider issued a refund that Orderwright did not request.
+
+    `payment` is the provider's payment ID, and `reference` is its refund ID.
+    """
 
     LEDGER = None
 
@@ -487,7 +504,7 @@ class RefundedExternally(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class ExternalRefundFailed(BasePaymentEvent, frozen=True, kw_only=True):
-    """An external refund failed, so the shop has the money again."""
+    """A refund that was issued directly at the payment provider failed, so the shop has the money again."""
 
     LEDGER = None
 

@@ -1,8 +1,4 @@
-"""Compare a payment as the payment provider reports it with the local record, and return events for the differences.
-
-The caller must fetch the provider's data after the latest local payment event. The data can still be out of date, so a
-recorded capture or refund stays valid even if the provider does not list it.
-"""
+"""Compare a payment as the payment provider reports it with the local record, and return events for the differences."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -27,7 +23,10 @@ from orderwright.domain.values import Money
 def differences(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
     """Yield the events that bring `payment` in line with `state`.
 
-    An open operation may or may not have taken effect, so the amounts that it could have changed are not compared.
+    The caller must fetch `state` from the provider after the latest local payment event. It can still be out of date,
+    so a recorded capture or refund stays valid even if the provider does not list it.
+
+    A pending operation may or may not have taken effect, so the amounts that it could have changed are not compared.
     """
     if payment.open is None or payment.open.operation == "refund":
         yield from _captures_and_voids(order_id, payment, state, now)

@@ -58,7 +58,7 @@ def record(command: Result, operation: OpenOperation, payment: Payment) -> Seque
     number, parcel, _ = payment.share_of(operation.ordinal)
     match command:
         case RecordRefunded(reference=reference, amount=amount, at=at):
-            operation.insist_on(amount, "refunded")
+            operation.require_amount(amount, "refunded")
             refunded = Refunded(
                 key=key, number=number, fulfillment_id=parcel, reference=reference, amount=amount, at=at
             )
@@ -154,8 +154,8 @@ def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
         raise CommandRefused(
             f"there is no refund {command.number} in this order; check the refund number", field="refund"
         )
-    open_run = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
-    if payment.open and open_run in {share.ordinal for share in refund.shares.values()}:
+    open_job = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
+    if payment.open and open_job in {share.ordinal for share in refund.shares.values()}:
         raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")
     if {share.state for share in refund.shares.values() if share.is_owed()} == {"pending"}:
         raise CommandRefused(f"refund {command.number} is pending at the payment provider; wait for its result")

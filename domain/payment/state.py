@@ -48,7 +48,7 @@ from orderwright.domain.payment.events import (
 from orderwright.domain.values import Money, Units
 
 AMOUNT_MISMATCH = "amount_mismatch"
-"""Decline code: the checkout captured another amount than the order needs."""
+"""Decline code: the amount that the checkout captured differs from the amount that the order needs."""
 
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
@@ -78,13 +78,13 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
         requested = self.amount
         return requested is not None and amount.currency == requested.currency and amount.amount >= requested.amount
 
-    def insist_on(self, amount: Money, done: str) -> None:
-        """Raise `Incident` if the gateway's `amount` differs from the requested one. `done` is the message's verb."""
+    def require_amount(self, amount: Money, verb: str) -> None:
+        """Raise `Incident` if the gateway's `amount` differs from the requested one. The message includes `verb`."""
         if amount == self.amount:
             return
         requested = format_money(self.amount) if self.amount else "nothing"
         raise Incident(
-            f"the gateway {done} a different amount than requested: "
+            f"the gateway {verb} a different amount than requested: "
             f"{format_money(amount)} instead of {requested} (key {self.key})"
         )
 
@@ -99,7 +99,7 @@ class Receipt(Struct, frozen=True, kw_only=True, gc=False):
 class Share(Struct, frozen=True, kw_only=True, gc=False):
     """The part of a refund that is paid against one parcel's capture.
 
-    `reference` is the gateway's refund ID and `code` is its error code after a failure. `ordinal` identifies the run
+    `reference` is the gateway's refund ID and `code` is its error code after a failure. `ordinal` identifies the job
     that pays the share; it changes when an operator confirms that the gateway never received the request.
     """
 
@@ -155,9 +155,11 @@ class Dispute(Struct, frozen=True, kw_only=True, gc=False):
 class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     """A refund that was made at the provider, on the authorization `payment`.
 
-    `of_rejected` means that it returned a payment which the order had rejected for its amount. The customer owes that
-    money again, whereas any other refund lowers the price. `unsent` has the numbers of the approved refunds that were
-    unsent when it was recorded, which it may replace.
+    `of_rejected` is true if the refund returned a payment that the order had rejected because of a wrong amount. The
+    customer still has to pay in that case, whereas any other refund lowers the price.
+
+    `unsent` lists the numbers of Orderwright's own refunds that were approved but unsent when this refund was recorded.
+    Staff may have issued this refund in their place.
     """
 
     payment: str
@@ -357,7 +359,7 @@ class Payment(Struct, frozen=True, kw_only=True):
                 yield number, parcel, share
 
     def share_of(self, ordinal: int) -> tuple[int, str, Share]:
-        """Return the refund number, fulfillment ID and share for a run ordinal. Raises `KeyError` if there is none."""
+        """Return the refund number, fulfillment ID and share for a job ordinal. Raises `KeyError` if there is none."""
         for number, parcel, share in self.shares():
             if share.ordinal == ordinal:
                 return number, parcel, share
@@ -547,7 +549,7 @@ def _with_share(payment: Payment, number: int, parcel: str, **changes: object) -
 
 
 def _apply_not_done(payment: Payment) -> Payment:
-    """Clear the pending operation. A refund gets a new run ordinal because an operator resolved the current run."""
+    """Clear the pending operation. A refund gets a new job ordinal because an operator resolved the current job."""
     closed = replace(payment, open=None)
     if payment.open is None or payment.open.operation != "refund":
         return closed

@@ -1,8 +1,4 @@
-"""Find the problems of an open or closed order that an operator must handle, such as a dispute or a lost parcel.
-
-The `attention` read model stores the results. If you change the rules or messages here, add a database migration that
-resets that read model.
-"""
+"""Find the problems of an order that an operator must handle, such as a disputed payment or a lost parcel."""
 
 from collections.abc import Iterator
 from enum import StrEnum
@@ -29,7 +25,7 @@ from orderwright.domain.values import Money
 
 
 class Kind(StrEnum):
-    """The kinds of item. The last four come from the job queue and the breakers, not from an order's events."""
+    """The kinds of problem. The last four come from the job queue and circuit breakers, not from an order's events."""
 
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
@@ -100,7 +96,11 @@ class Item(Struct, frozen=True, kw_only=True):
 
 
 def order_items(view: OrderView) -> list[Item]:
-    """Return the order's items that are neither resolved nor dismissed."""
+    """Return the order's problems that are neither resolved nor dismissed. The order may be open or closed.
+
+    The `attention` read model stores the results. If you change the rules or messages in this module, add a database
+    migration that resets that read model.
+    """
     if view.order.placed is None:
         return []
     rules = (
@@ -121,7 +121,7 @@ def order_items(view: OrderView) -> list[Item]:
 
 
 def money_owed(view: OrderView) -> list[Item]:
-    """Return what the shop owes and no worker will pay."""
+    """Return the amounts that the shop owes and that an operator must pay manually."""
     payers = " / ".join(part.by for part in require_placed(view).settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
     overpaid, refund = balance(view).overpaid, "Refund that amount, or pay it another way and record it as settled."

@@ -73,12 +73,15 @@ def _prepaid_total(payment: Payment) -> int:
 
 
 def repaid(view: OrderView) -> int:
-    """Return the provider's money that an operator returned another way, and which must not be refunded again."""
+    """Return the captured amount that an operator paid back outside the gateway. It must not be refunded again."""
     return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
 
 
 def refund_limit(view: OrderView) -> int:
-    """Return what an operator can refund. Like a prepayment, credit for unshipped goods is refunded by cancelling."""
+    """Return the maximum amount that an operator can refund.
+
+    This excludes money that was captured in advance for unshipped goods. Cancelling those goods refunds it.
+    """
     total = value_not_cancelled(view)
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
     return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))

@@ -1,12 +1,7 @@
-"""Calculate the amount to capture for each parcel of an order.
+"""Calculate how much to charge the customer for each parcel of an order.
 
-The first n units of an order line cost `amount * n // quantity`, so the parcel amounts always add up to the line total.
-The first parcel to be charged includes shipping and fees, even if the rest of the order is cancelled later. Digital
-products include them only if the order has no physical goods.
-
-Money already received, such as a gift card or a capture made directly at the payment provider, reduces the next
-captures. Amounts are rounded down to an increment that the provider accepts, and a later capture collects the
-difference.
+The first parcel to be charged includes shipping and fees, even if the rest of the order is cancelled later. Money that
+the shop has already received, such as a gift card payment, reduces the charges.
 """
 
 from collections import Counter
@@ -129,12 +124,18 @@ def units_by_line(parcel: Fulfillment) -> Counter[int]:
 
 
 def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:
-    """Return the total that the gateway collects for these quantities per line."""
+    """Return the total that the gateway collects for these quantities per line.
+
+    The total is rounded down to an increment that the gateway accepts. A later capture collects the difference.
+    """
     return placed.round_down(max(0, gross_value(placed, units) - placed.settled_elsewhere()))
 
 
 def gross_value(placed: OrderPlaced, units: Counter[int]) -> int:
-    """Return the price of these quantities per line with shipping and fees, however it is paid."""
+    """Return the price of these quantities per line with shipping and fees, however it is paid.
+
+    The first n units of a line cost `amount * n // quantity`, so the parcel amounts always add up to the line total.
+    """
     amount = sum([line.amount * units[line.number] // line.quantity for line in placed.lines])
     if any(units[line.number] for line in _fee_bearing_lines(placed)):
         amount += placed.shipping.amount + sum([fee.amount for fee in placed.fees])
@@ -142,5 +143,5 @@ def gross_value(placed: OrderPlaced, units: Counter[int]) -> int:
 
 
 def _fee_bearing_lines(placed: OrderPlaced) -> Sequence[OrderLine]:
-    """Return the lines whose first unit triggers the shipping charge and the fees."""
+    """Return the lines whose first unit incurs shipping and fees: the physical lines or, without any, all lines."""
     return [line for line in placed.lines if not line.digital] or placed.lines

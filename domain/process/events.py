@@ -1,6 +1,6 @@
 """Events about the processing of an order, such as a step that failed or an operator's retry of it.
 
-They are stored permanently, so a schema change needs an upcaster.
+Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
 """
 
 from datetime import datetime
@@ -34,21 +34,21 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
         return self.detail.removeprefix("refused (").removesuffix(")")
 
     def email_rejection(self) -> str:
-        """Return the error code if this is a rejected email, else "". An order without an address has no email."""
+        """Return the error code if this is a rejected email, else "". An order without an email address gives ""."""
         code = self.unsent_reason()
         return "" if code == "no_address" else code
 
     def summary(self) -> str:
         if code := self.unsent_reason():
-            return f"{_format_run(self)}: email not sent ({code})"
-        return f"{_format_run(self)} done"
+            return f"{_format_job(self)}: email not sent ({code})"
+        return f"{_format_job(self)} done"
 
 
 class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     """A step failed permanently and was moved to the dead-letter queue.
 
-    The order still needs the run, so a retry only makes it due again. `unknown` means that the external call may have
-    taken effect; the oldest events lack this field and read as false.
+    The job stays in the job queue, and an operator can retry it. `unknown` is true if the step's call to an external
+    service may have taken effect. Older events lack this field, and it defaults to false.
     """
 
     step: Step
@@ -60,7 +60,7 @@ class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     unknown: bool = False
 
     def summary(self) -> str:
-        return f"{_format_run(self)} failed after {format_count(self.attempts, 'attempt')}"
+        return f"{_format_job(self)} failed after {format_count(self.attempts, 'attempt')}"
 
 
 class StepRetried(TimelineEvent, frozen=True, kw_only=True):
@@ -76,7 +76,7 @@ class StepRetried(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{_format_run(self)} retried manually"
+        return f"{_format_job(self)} retried manually"
 
 
 class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
@@ -95,7 +95,7 @@ class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{_format_run(self)} discarded manually"
+        return f"{_format_job(self)} discarded manually"
 
 
 class StepRestored(TimelineEvent, frozen=True, kw_only=True):
@@ -111,7 +111,7 @@ class StepRestored(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{_format_run(self)} restored manually"
+        return f"{_format_job(self)} restored manually"
 
 
 class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
@@ -144,7 +144,7 @@ class ShopChange(StrEnum):
 
 
 class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True):
-    """The order changed in the shop after its import. `revision` is a keyed digest that tells edits apart."""
+    """The order changed in the shop after its import. `revision` is a hash that distinguishes one edit from another."""
 
     change: ShopChange
     revision: str
@@ -156,9 +156,10 @@ class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True):
 
 
 class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
-    """A refund exceeded what the gateway collected, so `amount` is owed to a gift card, marketplace or similar.
+    """A refund exceeded what the payment gateway collected, so an operator must refund `amount` another way.
 
-    `units` and `shipping` are what the whole refund covers. `refund` is the number of its gateway part, or 0 for none.
+    This happens if the customer paid by gift card or through a marketplace, for example. `units` and `shipping` are
+    what the whole refund covers. `refund` is the number of the accompanying gateway refund, or 0 if there is none.
     """
 
     amount: Money
@@ -191,5 +192,5 @@ StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepResto
 ProcessEvent = StepEvent | AttentionDismissed | OutsideRefundApproved | MoneyOwedSettled | ShopChangeDetected
 
 
-def _format_run(event: StepEvent) -> str:
+def _format_job(event: StepEvent) -> str:
     return f"{event.step} {event.part}/{event.ordinal}" if event.part else f"{event.step} {event.ordinal}"

@@ -1,4 +1,7 @@
-"""Describe why an order is on hold and what to do next. Notes are omitted because they may contain personal data."""
+"""Explain to an operator why an order is on hold and what to do next.
+
+The explanations never quote the notes that staff typed, because those may contain personal data.
+"""
 
 from collections.abc import Iterator
 

@@ -1,8 +1,6 @@
 """Types for the job queue. A job executes one processing step, such as payment authorization, for one order.
 
-The code calls a job a "run". A job is identified by its order, its step, a parcel number (`part`, 0 for the whole
-order) and a repetition number (`ordinal`). All four come from the order's events, so scheduling a job twice creates
-only one row. A timer is a job that is due in the future.
+A timer is a job that is due in the future.
 """
 
 from datetime import datetime
@@ -39,7 +37,13 @@ class Step(StrEnum):
 
 
 class RunKey(NamedTuple):
-    """The identity of a run. A tuple for speed: processing an order hashes hundreds of keys."""
+    """The identity of a job.
+
+    `part` is usually a parcel number, or 0 for the whole order. `ordinal` distinguishes repetitions of the step. All
+    fields come from the order's events, so scheduling a job twice creates only one row.
+
+    This is a tuple for speed, because processing an order hashes hundreds of keys.
+    """
 
     order_id: str
     step: Step
@@ -51,17 +55,17 @@ class RunKey(NamedTuple):
 
 
 class DesiredRun(NamedTuple):
-    """A run that should be in the job queue. If `due` is None, it is due immediately."""
+    """A job that should be in the job queue. If `due` is None, it is due immediately."""
 
     key: RunKey
     due: datetime | None = None
 
 
 class Run(NamedTuple):
-    """A run claimed by a worker.
+    """A job claimed by a worker.
 
     `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
-    that died while holding the run. `failing_since` is the first failure that counts toward the retry deadline.
+    that died while holding the job. `failing_since` is the first failure that counts toward the retry deadline.
     """
 
     key: RunKey
@@ -77,8 +81,8 @@ class Run(NamedTuple):
 class RunRow(NamedTuple):
     """A row of the job queue.
 
-    `wake_at` is when the next wake-up should be sent. `parked_on` is the service whose circuit breaker deferred the run
-    when it was last claimed.
+    `wake_at` is when to notify the workers about this job next. `holder` is the lease owner. `parked_on` is the service
+    whose circuit breaker deferred the job when it was last claimed.
     """
 
     key: RunKey
@@ -94,7 +98,7 @@ class RunRow(NamedTuple):
 
 
 class StepQueueStats(NamedTuple):
-    """Job queue counts for one step. `oldest_due_s` is how long the oldest due run has waited, in seconds."""
+    """Job queue counts for one step. `oldest_due_s` is how long the oldest due job has waited, in seconds."""
 
     step: Step
     due: int
@@ -105,7 +109,7 @@ class StepQueueStats(NamedTuple):
 
 
 class DeadLetter(NamedTuple):
-    """A failed run or message for an operator to review. The record is kept after a retry."""
+    """A failed job or message for an operator to review. The record is kept after a retry."""
 
     id: int
     kind: str

@@ -1,12 +1,7 @@
 """The process manager: derives the jobs that an order needs next from its current state.
 
-`react` returns every job that should exist now. The transaction that stores new events also updates the job queue to
-match. A crash therefore cannot lose work, and the queue can be rebuilt from the events. Late results need no special
-handling: if a cancelled order's payment is authorized, `react` returns a job that voids it.
-
-A permanently failed job blocks its order until an operator handles the failure. Cancellations, compensating actions and
-external calls in progress continue. A shipped parcel is still tracked, and its payment is captured so that the
-authorization does not expire.
+The job queue is updated in the same transaction that stores the order's new events. A crash therefore cannot lose work,
+and the queue can be rebuilt from the events.
 """
 
 from msgspec.structs import replace
@@ -23,22 +18,29 @@ from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 
 def react(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
-    """Return every run that should exist for the order now."""
-    runs = desired_runs(view, policy)
+    """Return every job that should exist for the order now.
+
+    Late results need no special handling: if a cancelled order's payment is authorized, this returns a job to void it.
+
+    A permanently failed job blocks its order until an operator handles the failure. Cancellations, compensating actions
+    and external calls in progress continue. A shipped parcel is still tracked, and its payment is captured so that the
+    authorization does not expire.
+    """
+    jobs = desired_runs(view, policy)
     blocking = failures(view, policy) if view.process.failed else frozenset()
-    return runs if not blocking else blocking | {run for run in runs if _runs_while_blocked(view, run.key)}
+    return jobs if not blocking else blocking | {job for job in jobs if _runs_while_blocked(view, job.key)}
 
 
 def failures(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
-    """Return the dead-lettered runs that block the order. A run blocks as long as it is needed, ignoring holds."""
+    """Return the dead-lettered jobs that block the order. A job blocks as long as it is needed, ignoring holds."""
     failed = {key for key in view.process.failed if DEFINITIONS[key[0]].failure_blocks_order}
     if not failed:
         return frozenset()
     without_holds = replace(view, order=replace(view.order, holds={})) if view.order.holds else view
-    runs = desired_runs(view, policy) | (
+    jobs = desired_runs(view, policy) | (
         desired_runs(without_holds, policy) if without_holds is not view else frozenset()
     )
-    return frozenset(run for run in runs if _local_key(run.key) in failed)
+    return frozenset(job for job in jobs if _local_key(job.key) in failed)
 
 
 def is_stuck(view: OrderView, policy: Policy) -> bool:
@@ -49,11 +51,11 @@ def is_stuck(view: OrderView, policy: Policy) -> bool:
     """
     if view.order.placed is None or view.order.closed or view.order.holds:
         return False
-    return all(_local_key(run.key) in view.process.discarded for run in react(view, policy))
+    return all(_local_key(job.key) in view.process.discarded for job in react(view, policy))
 
 
 def _runs_while_blocked(view: OrderView, key: RunKey) -> bool:
-    """Return whether a run continues on a blocked order: its step allows that, or its call has already started."""
+    """Return whether a job continues on a blocked order: its step allows that, or its call has already started."""
     return DEFINITIONS[key.step].runs_while_blocked or is_open(view, key)
 
 

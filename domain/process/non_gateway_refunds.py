@@ -1,7 +1,7 @@
-"""Calculate the refund due on the part of an order that was not paid through the payment gateway.
+"""Calculate the refund due for a payment that was made outside the payment gateway, such as by gift card.
 
-An example is a gift card. Cancellations and refunds reduce the gateway payment first, and only then the gift card
-payment. Orderwright cannot refund such a payment, so an operator must. Amounts are in minor currency units.
+If a customer paid by both credit card and gift card, refunds and cancellations apply to the credit card first. An
+operator must refund the rest to the gift card manually. Amounts are in minor currency units, such as cents.
 """
 
 from collections import Counter

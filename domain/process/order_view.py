@@ -1,4 +1,7 @@
-"""The combined state of an order, its payment, parcels, returns and steps, and the names of their event streams."""
+"""Combine the state of an order, its payment, its parcels and its returns in one object.
+
+This module also defines the names of the event streams from which that state is built.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import assert_never
@@ -77,7 +80,7 @@ class OrderView(Struct, frozen=True, kw_only=True):
         return bool(self.order.to_plan()) or any(not (parcel.handed_over or parcel.stood_down) for parcel in parcels)
 
     def handed_over(self) -> frozenset[str]:
-        """Return the IDs of fulfillments that have shipped or certainly will. Pending handovers are excluded."""
+        """Return the IDs of the parcels that have shipped or certainly will. Pending handovers are excluded."""
         shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
         return frozenset(parcel.created.fulfillment_id for parcel in shipped if parcel.created)
 

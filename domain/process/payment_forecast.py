@@ -1,6 +1,6 @@
-"""Predict what the workers will do with an order's money after a shipment or a cancellation.
+"""Predict how much will be charged, voided or refunded if an order's goods are shipped or cancelled.
 
-Amounts are in minor units. A `value` is a running total of the order's goods, as in `capture_amounts`.
+Amounts are in minor currency units, such as cents.
 """
 
 from dataclasses import dataclass
@@ -12,7 +12,11 @@ from orderwright.domain.process.order_view import OrderView
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Funding:
-    """How goods are paid. `unpaid` was paid in advance, but an external refund or a lost dispute took it back."""
+    """The value of goods to ship, split by payment status.
+
+    `charged` is still to be charged, and `prepaid` was paid in advance. `unpaid` was also paid in advance, but the
+    customer got it back through a chargeback or a refund issued directly at the payment provider.
+    """
 
     charged: int
     prepaid: int
@@ -20,12 +24,12 @@ class Funding:
 
 
 def to_charge(view: OrderView, value: int) -> int:
-    """Return what the gateway must still collect for goods worth `value`."""
+    """Return what the gateway must still collect for goods worth `value`, which includes the goods already paid for."""
     return max(0, value - value_paid(view).amount - unused_credit(view) - view.payment.prepaid_remainder())
 
 
 def funding(view: OrderView, value: int) -> Funding:
-    """Return how the goods are paid that raise the shipped total to `value`."""
+    """Return how the next goods are paid for. `value` is their value plus that of all goods already shipped."""
     shipped = value_handed_over(view).amount
     charged = to_charge(view, value) - to_charge(view, shipped)
     covered = value - shipped - charged

@@ -14,15 +14,15 @@ def awaited(view: OrderView) -> tuple[str, ...]:
 
 
 def is_open(view: OrderView, key: RunKey) -> bool:
-    """Return whether this run has started an external call whose result is not recorded."""
+    """Return whether this job has started an external call whose result is not recorded."""
     if key.step is Step.RETURN_LABEL:
         item = view.returns.by_number.get(key.part)
         return item is not None and item.label.open is not None and key.ordinal == item.label.calls
     if operation := view.payment.open:
-        open_run = RunKey(
+        open_job = RunKey(
             view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal
         )
-        if open_run == key:
+        if open_job == key:
             return True
     parcel = view.fulfillments.get(key.part)
     if parcel is None or parcel.open is None:

@@ -14,7 +14,7 @@ from orderwright.domain.process.warehouse_selection import Warehouse
 class Policy(Struct, frozen=True, kw_only=True):
     """Settings used by the process manager and the steps.
 
-    - `consolidation_window`: how long a backordered order waits for more goods after a single SKU arrives for it.
+    - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
     - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
       is a margin for latency and clock skew.
     - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.

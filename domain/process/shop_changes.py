@@ -1,11 +1,11 @@
-"""Decide which changes to an imported order, made in the shop, an operator must review."""
+"""Decide whether an operator must review an order that changed in the online shop after it was imported."""
 
 from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
 
 UNPAID_SUFFIX = " (unpaid at import)"
-"""Ends `settled.by` if the user chose to ship before the shop was paid. It is stored, so it must never change."""
+"""The suffix of `SettledElsewhere.by` for an order that was imported unpaid. It is stored, so it must never change."""
 
 
 def can_still_ship(view: OrderView) -> bool:

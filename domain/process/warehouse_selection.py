@@ -1,12 +1,8 @@
 """Choose which warehouses ship an order, based on available stock.
 
-Warehouses that serve the destination country are preferred, then those listed first in the settings. The rules, in
-order:
-
-- Use a single warehouse if one has everything.
-- Otherwise minimize parcels: repeatedly take the warehouse that covers the most remaining units. If fewer warehouses
-  can ship as many units, use those instead; this search covers only the twelve most preferred warehouses.
-- Backorder out-of-stock units at the preferred warehouse, or cancel them, according to the shipping policy.
+Warehouses that serve the destination country are preferred, then those listed first in the settings. If no single
+warehouse has all the goods, the order is split across several. Out-of-stock units are backordered or cancelled,
+according to the order's shipping policy.
 """
 
 from collections import Counter
@@ -48,7 +44,12 @@ def plan(
     warehouses: Sequence[Warehouse],
     policy: ShippingPolicy,
 ) -> Plan:
-    """Assign `demand` to `warehouses` (in order of preference), given the units available by (warehouse, sku)."""
+    """Assign `demand` to `warehouses` (in order of preference), given the units available by (warehouse, sku).
+
+    To minimize parcels, repeatedly take the warehouse that covers the most remaining units. If fewer warehouses can
+    ship as many units, use those instead; that search covers only the twelve most preferred warehouses. Backorders go
+    to the most preferred warehouse.
+    """
     if not warehouses:
         raise Misconfigured("no warehouse is configured; add at least one to the warehouses setting")
     parcels, remaining = _assign_greedily(demand, available, warehouses)

@@ -1,11 +1,7 @@
 """Reconcile payment events with an export from the payment provider's dashboard (one row per payment).
 
-Rows are matched by the provider's payment ID, because they have no idempotency keys. They also lack the captured
-amount, so this module can check only that the recorded amount is plausible.
-
-Before Stripe API version 2025-03-31, a row's refunded amount included money that was authorized but never captured,
-which gives a lower bound for the captured amount. Later versions give no such bound, so any partial capture is accepted
-if the authorized amounts agree.
+Rows are matched by the provider's payment ID, because they have no idempotency keys. The export does not state how much
+of a payment was captured, so this module can check only that the recorded amount is plausible.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -95,7 +91,12 @@ def recorded_authorizations(events: Iterable[payments.PaymentEvent]) -> list[Rec
 def compare_payment(
     exported: ExportedPayment, recorded: RecordedAuthorization, *, newest: datetime
 ) -> Difference | None:
-    """Compare amounts, allowing for captures made after the export's `newest` row. Return None if they match."""
+    """Compare amounts, allowing for captures made after the export's `newest` row. Return None if they match.
+
+    Before Stripe API version 2025-03-31, a row's refunded amount included money that was authorized but never captured,
+    which gives a lower bound for the captured amount. Later versions give no such bound, so any partial capture is
+    accepted if the authorized amounts agree.
+    """
     minimum = exported.amount.amount - exported.returned
     if exported.amount == recorded.authorized.amount:
         minimum = min(minimum, 1)

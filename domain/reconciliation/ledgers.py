@@ -105,38 +105,32 @@ def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, Re
 
 
 def compare_entry(
-    movement: LedgerEntry, recorded: RecordedOperation | None, *, now: datetime, grace_period: timedelta
+    entry: LedgerEntry, recorded: RecordedOperation | None, *, now: datetime, grace_period: timedelta
 ) -> Difference | None:
     """Compare a ledger entry with the recorded operation. A recently started operation may still be pending."""
-    there = (
-        f"{movement.operation} of {format_money(movement.amount)} "
-        f"done at {format_utc(movement.at)} ({movement.reference})"
-    )
+    there = f"{entry.operation} of {format_money(entry.amount)} done at {format_utc(entry.at)} ({entry.reference})"
     if recorded is None:
-        return difference("unknown here", movement.key, "no record of this operation", there)
+        return difference("unknown here", entry.key, "no record of this operation", there)
     here = _describe(recorded)
-    if recorded.operation != movement.operation:
-        return difference("another operation", movement.key, here, there)
+    if recorded.operation != entry.operation:
+        return difference("another operation", entry.key, here, there)
     match recorded.state:
         case "refused":
-            return difference("refused here", movement.key, here, there)
+            return difference("refused here", entry.key, here, there)
         case "concluded as not done":
-            return difference("concluded here as not done", movement.key, here, there)
+            return difference("concluded here as not done", entry.key, here, there)
         case "open":
             late = now - recorded.since > grace_period
-            return difference("unanswered here", movement.key, here, there) if late else None
+            return difference("unanswered here", entry.key, here, there) if late else None
         case _:
-            same = recorded.amount == movement.amount and recorded.reference == movement.reference
-            return None if same else difference("another amount or reference", movement.key, here, there)
+            same = recorded.amount == entry.amount and recorded.reference == entry.reference
+            return None if same else difference("another amount or reference", entry.key, here, there)
 
 
-def duplicate_entry(movement: LedgerEntry) -> Difference:
+def duplicate_entry(entry: LedgerEntry) -> Difference:
     """Report an operation that the gateway executed twice, which means that it had dropped the idempotency key."""
-    there = (
-        f"{movement.operation} of {format_money(movement.amount)} "
-        f"repeated at {format_utc(movement.at)} ({movement.reference})"
-    )
-    return difference("done twice", movement.key, "requested once", there)
+    there = f"{entry.operation} of {format_money(entry.amount)} repeated at {format_utc(entry.at)} ({entry.reference})"
+    return difference("done twice", entry.key, "requested once", there)
 
 
 def missing_from_ledger(key: str, recorded: RecordedOperation) -> Difference:

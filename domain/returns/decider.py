@@ -1,4 +1,4 @@
-"""Business rules for the lifecycle of a return: requested, approved or rejected, received, settled.
+"""Business rules for the lifecycle of a return: request, approval, receipt of the goods, and refund or exchange.
 
 The rules that also need the order's parcels and payment are in `domain.process.returns`.
 """

@@ -1,4 +1,7 @@
-"""Events of the returns aggregate. They are stored permanently, so a schema change needs an upcaster."""
+"""Events of the returns aggregate.
+
+Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
+"""
 
 from datetime import datetime
 from enum import StrEnum
@@ -64,9 +67,11 @@ class ReturnRequested(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ClaimOpened(TimelineEvent, frozen=True, kw_only=True):
-    """Units did not reach the customer intact. A claim is a return that is settled before any goods come back.
+    """A claim was opened for goods that did not reach the customer intact.
 
-    `parcel` and `problem` are None for the cancelled units of a replacement order.
+    A claim is a return for which the customer is compensated without first sending the goods back.
+
+    `parcel` and `problem` are None if the claim is for a replacement order that was cancelled.
     """
 
     number: int
@@ -119,7 +124,7 @@ class ReturnCancelled(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnReceived(TimelineEvent, frozen=True, kw_only=True):
-    """Units of a return arrived at `warehouse`. `after_settlement` marks the goods of a claim that came back."""
+    """Returned units arrived at `warehouse`. `after_settlement` is true if the return was already settled."""
 
     number: int
     restocked: tuple[Units, ...]
@@ -137,9 +142,11 @@ class ReturnReceived(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
-    """A return was settled: `resolution` applies to `units`. An earlier refund had covered `already_refunded`.
+    """A return was completed with a refund, a replacement order or no compensation, as stated in `resolution`.
 
-    `refunded` is the approved refund, after `fee` (in minor units). `replacement_id` is the ID of the linked order.
+    The resolution covers `units`. It excludes the units in `already_refunded`, which an earlier refund paid for.
+    `refunded` is the approved refund after deducting `fee` (in minor units). `replacement_id` is the ID of the
+    replacement order.
     """
 
     number: int
@@ -161,10 +168,13 @@ class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
-    """This order's payment covers the refund for return `number` of `order_id`: this order or a replacement of it.
+    """The refund for a return was assigned to this order's payment.
 
-    `amount` is the price of `units` and `shipping`, less the fee and earlier refunds. Of those, Orderwright made
-    `deducted`, and `deducted_external` was refunded or charged back at the provider. Integers are minor units.
+    `order_id` and `number` identify the return, which belongs to this order or to one of its replacement orders.
+
+    `amount` is the price of `units` and `shipping`, minus the return fee and two deductions. `deducted` is for earlier
+    refunds made through Orderwright. `deducted_external` is for chargebacks and for refunds made directly at the
+    payment provider. Amounts are in minor units.
     """
 
     order_id: str
@@ -181,7 +191,10 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True):
-    """This order is free of charge and settles return `number` of `order_id`. The customer paid for `paid_order_id`."""
+    """This order was created as a free replacement for the goods in a return.
+
+    `order_id` and `number` identify the return. `paid_order_id` is the original order, which the customer paid for.
+    """
 
     order_id: str
     number: int

@@ -23,7 +23,10 @@ class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnLabelCallStarted(TimelineEvent, frozen=True, kw_only=True):
-    """The carrier is about to be asked to sell or refund a return label. `address` is the address version."""
+    """The carrier is about to be asked to sell or refund a return label.
+
+    `address` identifies the customer's address: 0 is the original shipping address, 1 the first change, and so on.
+    """
 
     number: int
     operation: Literal["buy", "refund"]

@@ -1,4 +1,4 @@
-"""The commands that `Client` and `OrderDesk` execute, and the types of their arguments and results."""
+"""Public exports of the commands that change orders and stock, with the types of their arguments and results."""
 
 from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.claims import ResolveCancelledReplacement, ResolveParcel

@@ -1,4 +1,4 @@
-"""All event types, the types of their fields, and the `Envelope` that delivers an event to a handler."""
+"""Public exports of all event classes and related types, for use in your own event handlers."""
 
 from orderwright.application.feed.envelope import Envelope
 from orderwright.domain.dead_letter_events import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried

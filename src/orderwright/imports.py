@@ -1,4 +1,4 @@
-"""Convert Shopify, WooCommerce and Amazon orders to order submissions."""
+"""Public functions that convert Shopify, WooCommerce and Amazon orders to Orderwright's order format."""
 
 from orderwright.application.imports.converters import from_amazon, from_shopify, from_shopify_csv, from_woocommerce
 from orderwright.application.imports.shop_order import ShopOrder, SkipReason

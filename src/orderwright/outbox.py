@@ -19,7 +19,7 @@ __all__ = ["OutboxStatus", "create_table", "status", "submit", "submit_async"]
 
 
 def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
-    """Validate an order and write it to the outbox. The intake forwards it if your transaction commits.
+    """Validate an order and write it to the outbox table. Orderwright processes it if your transaction commits.
 
     Args:
         connection: A psycopg 3 `Connection`, `django.db.connection`, or a SQLAlchemy `Session` or `Connection`.
@@ -47,7 +47,7 @@ async def submit_async(connection: object, order: Mapping[str, Any] | bytes | st
 def status(connection: object, order_id: str) -> OutboxStatus | None:
     """Return the status of the latest submission with this order ID, or None if the outbox has none.
 
-    The intake deletes a submission 30 days after forwarding it.
+    Orderwright deletes a submission from the outbox 30 days after accepting or rejecting it.
     """
     return outbox_writer.latest_status(connection, normalize("NFC", str(order_id)))
 

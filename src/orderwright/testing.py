@@ -1,6 +1,7 @@
-"""Test an application against the real pipeline, or a projection without a database.
+"""Test helpers for applications that use Orderwright.
 
-This module is also a pytest plugin. PYTEST_DONT_REWRITE lets a `conftest.py` import it without a warning.
+Use them to test against a real order pipeline, or to test a projection in memory. This module is also a pytest plugin.
+The marker PYTEST_DONT_REWRITE in this docstring stops pytest from warning when a `conftest.py` imports the module.
 """
 
 from collections import defaultdict
@@ -51,7 +52,10 @@ def project(projection: type[Projection], events: Iterable[Event | Envelope[Any]
         run_handlers(instantiate(projection), restarted, [envelope])
     for table in projection.tables:
         if together.rows(table) != restarted.rows(table):
-            raise AssertionError(f"{table.name} differs after a restart: handlers must use only events and tables")
+            raise AssertionError(
+                f"{table.name} differs after a restart: the projection's handlers must use only events and tables, "
+                "not instance attributes or the clock"
+            )
     return {table.name: together.rows(table) for table in projection.tables}
 
 

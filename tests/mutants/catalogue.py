@@ -243,7 +243,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "domain/process/steps/__init__.py",
             "return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))",
-            "return resolve_manually(view, run.key, True, response.reference, context)",
+            "return resolve_manually(view, job.key, True, response.reference, context)",
         ),
     ),
     _mutant(

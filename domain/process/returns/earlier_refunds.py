@@ -1,4 +1,7 @@
-"""Find the refunds of an order that belong to no return. Any of them may have paid for goods that are returned later."""
+"""Find the refunds that an order received outside the returns process.
+
+If the customer later returns the same goods, these refunds can be deducted so that the shop does not pay twice.
+"""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""Calculate which units of an order can be returned or claimed. Quantities are counted by line number."""
+"""Calculate how many units of each order line a customer can still return, or report as lost or damaged."""
 
 from collections import Counter
 from datetime import datetime, timedelta

@@ -1,7 +1,7 @@
-"""Create the linked order for an exchange or a reshipment.
+"""Create the free replacement order for an exchange or a reshipment.
 
-The order has a total of zero and no payment token, so no step can charge for it. Its lines keep their original numbers,
-which connects each unit with the price that the customer paid and with its personalization.
+The replacement has a total of zero and no payment token, so the customer cannot be charged for it. It reuses the line
+numbers of the original order, so that each item's original price and custom text (such as an engraving) can be found.
 """
 
 from collections.abc import Mapping

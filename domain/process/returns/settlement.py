@@ -1,7 +1,6 @@
-"""Settle a return with a refund or a replacement order, so that no unit is compensated twice.
+"""Complete a return by refunding or replacing the goods, and ensure that no item is compensated twice.
 
-A replacement order has no money of its own. Refunds for its units come from the order that the customer paid for, which
-this module calls `paid`. For any other order, `paid` is the order itself.
+Replacement orders are free. If a customer returns a replacement, the refund comes from the original order's payment.
 """
 
 from collections import Counter
@@ -44,7 +43,10 @@ class Terms(Struct, frozen=True, kw_only=True):
 
 
 def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Changes:
-    """Return the events of the settlement. They can belong to two orders, and must be appended atomically."""
+    """Return the events of the settlement. They can belong to two orders, and must be appended atomically.
+
+    `paid` is the order that the customer paid for. It is the same as `view`, unless `view` is a replacement order.
+    """
     item = view.returns.require(number)
     quantities = item.to_settle()
     settled = ReturnSettled(
@@ -81,7 +83,9 @@ def _require_known_payment(paid: OrderView) -> None:
             "settle after the decision (goods can be received now)"
         )
     if paid.payment.needs_sync():
-        raise CommandRefused("a worker must first read the payment's latest changes from the provider; try again later")
+        raise CommandRefused(
+            "a worker must first read the payment's latest changes from the payment provider; try again later"
+        )
 
 
 def _covered_by_earlier_refunds(

@@ -1,8 +1,7 @@
 """The steps of order processing, such as capturing a payment, written as pure functions.
 
-A step's `begin` function returns events and, optionally, a request to an external service. The worker stores the
-events, sends the request, and passes the response to the step's `conclude` function, which returns more events. The
-step is finished when the process manager no longer schedules it.
+A step first returns events and, optionally, a request to an external service. The worker stores the events and sends
+the request. The step then turns the response into more events.
 
 A step that changes stock declares which stock records it needs, so that the worker can lock and load them first.
 """
@@ -48,49 +47,52 @@ __all__ = [
 ]
 
 
-def begin(view: OrderView, run: Run, context: Context) -> StepResult:
-    """Start a step and return its events and its request, if any."""
-    if context.policy.sync_payments and (sync := sync_first(view, run.key, context)) is not None:
+def begin(view: OrderView, job: Run, context: Context) -> StepResult:
+    """Start a step and return its events and its request, if any.
+
+    The step is finished when the process manager no longer schedules it.
+    """
+    if context.policy.sync_payments and (sync := sync_first(view, job.key, context)) is not None:
         return sync
-    return DEFINITIONS[run.key.step].begin(view, run.key, context)
+    return DEFINITIONS[job.key.step].begin(view, job.key, context)
 
 
-def conclude(view: OrderView, run: Run, response: outside.Answer, context: Context) -> StepResult:
+def conclude(view: OrderView, job: Run, response: outside.Answer, context: Context) -> StepResult:
     """Process the response to a step's request. A `Pending` response schedules another poll."""
-    handler = DEFINITIONS[run.key.step].conclude
+    handler = DEFINITIONS[job.key.step].conclude
     if handler is None:
-        raise unexpected_response(run.key, response)
-    # The sync step follows a pending refund, so that it does not stay the order's one open payment operation.
-    if isinstance(response, outside.Pending) and not (run.key.step is Step.REFUND and context.policy.sync_payments):
+        raise unexpected_response(job.key, response)
+    # The sync step polls a pending refund. Polling it here would block the order's other payment operations.
+    if isinstance(response, outside.Pending) and not (job.key.step is Step.REFUND and context.policy.sync_payments):
         return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))
-    return handler(view, run.key, response, context)
+    return handler(view, job.key, response, context)
 
 
-def record_unknown_outcome(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult:
+def record_unknown_outcome(view: OrderView, job: Run, reason: str, now: datetime) -> StepResult:
     """Record that the outcome of a payment call is unknown. Other steps record nothing."""
-    if not is_payment(run.key.step):
+    if not is_payment(job.key.step):
         return StepResult()
     command = RecordUnknown(reason=reason, at=now)
     return StepResult(changes=on_payment(view, command))
 
 
-def may_have_taken_effect(view: OrderView, run: Run) -> bool:
-    """Return whether the run's call may have taken effect, regardless of its latest error."""
-    if not is_open(view, run.key):
+def may_have_taken_effect(view: OrderView, job: Run) -> bool:
+    """Return whether the job's call may have taken effect, regardless of its latest error."""
+    if not is_open(view, job.key):
         return False
-    if view.payment.open and is_payment(run.key.step):
-        return view.payment.open.unknown or run.crashes > 0
-    return run.attempts > 1 or run.crashes > 0  # parcels do not record that an outcome is unknown
+    if view.payment.open and is_payment(job.key.step):
+        return view.payment.open.unknown or job.crashes > 0
+    return job.attempts > 1 or job.crashes > 0  # parcels do not record that an outcome is unknown
 
 
 def stock_to_begin(view: OrderView, key: RunKey, warehouses: Sequence[Warehouse]) -> set[str]:
-    """Return the stock streams that `begin` needs for this run."""
+    """Return the stock streams that `begin` needs for this job."""
     streams = DEFINITIONS[key.step].stock_to_begin
     return streams(view, warehouses) if streams else set()
 
 
 def stock_to_conclude(view: OrderView, key: RunKey) -> set[str]:
-    """Return the stock streams that `conclude` needs for this run."""
+    """Return the stock streams that `conclude` needs for this job."""
     streams = DEFINITIONS[key.step].stock_to_conclude
     return streams(view, key.part) if streams else set()
 

@@ -1,6 +1,6 @@
 """The allocation step: split an order across warehouses, allocate stock and backorder the rest.
 
-Digital products need no stock, so the step puts them in a separate fulfillment that is delivered immediately.
+Digital products need no stock, so the step marks them as delivered immediately.
 """
 
 from collections import Counter
@@ -142,7 +142,7 @@ def create_parcel(
 
 
 def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
-    """Update the stock's backorder queues to match the plan."""
+    """Update the stock's backorder queues to match the order's new `backorders`."""
     quantities = Counter[str]()
     for backorder in backorders:
         quantities[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity

@@ -1,7 +1,4 @@
-"""Argument and result types of the order processing steps, and helpers that the steps share.
-
-Each `on_*` helper applies commands to one aggregate, such as the payment, and returns the resulting events, if any.
-"""
+"""Argument and result types of the order processing steps, and helpers that the steps share."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -35,7 +32,7 @@ Changes = tuple[tuple[str, tuple[StreamEvent, ...]], ...]
 
 
 class StockBook:
-    """The stock state for one batch of runs. Each decision sees the effects of earlier ones in the batch.
+    """The stock state for one batch of jobs. Each decision sees the effects of earlier ones in the batch.
 
     Ledgers passed in are modified in place, so a caller that caches them must settle or discard them afterwards.
     """
@@ -122,7 +119,7 @@ class StepResult(Struct, frozen=True, kw_only=True):
     - `may_resend`: if false, only look up the status. The key may have expired, so resending could duplicate the
       operation. The same applies if the lookup takes longer than `resend_within`.
     - `again_after`: run the step again after this delay.
-    - `failed`: append the changes, then dead-letter the run with this reason.
+    - `failed`: append the changes, then dead-letter the job with this reason.
     """
 
     changes: Changes = ()
@@ -137,8 +134,8 @@ class StepResult(Struct, frozen=True, kw_only=True):
 def external_call(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:
     """Build the result for an external call.
 
-    A new call, whose intent is in `changes`, is sent directly. A call started earlier, at `since`, needs a status
-    lookup first.
+    If `changes` records the start of a new call, the worker sends the request directly. If the call was started
+    earlier, at `since`, the worker looks up its status first.
     """
     if changes or since is None:
         return StepResult(changes=changes, request=request, inquire=not changes)
@@ -148,15 +145,16 @@ def external_call(changes: Changes, request: outside.Request, since: datetime | 
 
 
 def idempotency_key(changes: Changes, recorded: str | None) -> str:
-    """Return the idempotency key of the intent event in `changes`, or else the previously `recorded` key."""
+    """Return the idempotency key of the `*Started` event in `changes`, or else the previously `recorded` key."""
     started: Any = changes[0][1][0] if changes else None
     key = started.key if started else recorded
     if not key:
-        raise Poison("the operation has no recorded intent, so it has no idempotency key")
+        raise Poison("no event records the start of this external call, so it has no idempotency key")
     return str(key)
 
 
 def on_order(view: OrderView, *commands: orders.OrderCommand) -> Changes:
+    """Apply commands to the order aggregate and return the events, if any. The other `on_*` helpers work alike."""
     events = orders.DECIDER.decide_all(commands, view.order)
     return ((order_stream(view.order_id), tuple(events)),) if events else ()
 
@@ -209,7 +207,7 @@ def with_hold(view: OrderView, rejection: Changes, hold: orders.PlaceHold) -> Ch
 
 
 def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context: Context) -> Changes:
-    """Release the stock allocated to these units of a fulfillment."""
+    """Release the stock allocated to these units of a parcel."""
     changes: Changes = ()
     for sku, quantity in sorted(by_sku(units).items()):
         stream = stock_stream(warehouse, sku)

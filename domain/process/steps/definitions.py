@@ -47,13 +47,13 @@ class StepDefinition:
     stock_to_begin: Callable[[OrderView, Sequence[Warehouse]], set[str]] | None = None
     """The stock streams that the worker locks and loads for `begin`."""
     stock_to_conclude: Callable[[OrderView, int], set[str]] | None = None
-    """The same for `conclude`, given the run's part."""
+    """The same for `conclude`, given the job's part."""
     runs_while_blocked: bool
-    """Whether it may start while a dead-lettered run blocks the order, as compensations must."""
+    """Whether it may start while a dead-lettered job blocks the order, as compensations must."""
     failure_blocks_order: bool = True
-    """Whether a dead-lettered run of this step blocks the order."""
+    """Whether a dead-lettered job of this step blocks the order."""
     manual: ManualResolution | None = None
-    """Required if the step records an intent before its call."""
+    """Required if the step records a `*Started` event before it calls the external service."""
 
 
 DEFINITIONS: Mapping[Step, StepDefinition] = {

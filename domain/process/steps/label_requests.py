@@ -1,4 +1,7 @@
-"""Build a shipping label request from an order. The worker adds the configured sender and defaults later."""
+"""Build the request that buys a shipping label for a parcel.
+
+The worker later adds values from the settings, such as the warehouse's address.
+"""
 
 from collections.abc import Sequence
 

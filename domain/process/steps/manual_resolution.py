@@ -28,7 +28,7 @@ def resolve_manually(
     *,
     taken: bool = False,
 ) -> StepResult:
-    """Record whether a call succeeded. Raises `CommandRefused` if the run cannot be resolved this way.
+    """Record whether a call succeeded. Raises `CommandRefused` if the job cannot be resolved this way.
 
     `reference` is the service's ID for the operation. `taken` means that an authorization was also captured
     immediately.
@@ -67,7 +67,7 @@ def _record_not_done(view: OrderView, key: RunKey, reference: str, context: Cont
 
 
 def is_rejected_refund(view: OrderView, key: RunKey) -> bool:
-    """Return whether the run is for a refund that is still owed and has no pending call, as after a rejection."""
+    """Return whether the job is for a refund that is still owed and has no pending call, as after a rejection."""
     if key.step is not Step.REFUND or is_open(view, key):
         return False
     owed = {
@@ -101,6 +101,6 @@ def _record_undelivered(view: OrderView, key: RunKey, fate: str, context: Contex
 
 
 def can_resolve(view: OrderView, key: RunKey) -> bool:
-    """Return whether the run has a pending external call or tracks a parcel in transit."""
+    """Return whether the job has a pending external call or tracks a parcel in transit."""
     parcel = view.fulfillments.get(key.part)
     return is_open(view, key) or (key.step is Step.DELIVER and parcel is not None and parcel.under_way())

@@ -1,7 +1,7 @@
 """The step that fetches the current status of an order's payments from the payment provider.
 
-This module also decides which other steps must wait for that status. If a new payment event is stored during the
-request, the response may be outdated, so the worker discards it and asks again.
+This module also decides which other steps must wait for that status. If the order's payment changes while the request
+is in progress, the response may be outdated, so the worker discards it and asks again.
 """
 
 from datetime import timedelta
@@ -24,7 +24,7 @@ from orderwright.domain.process.steps.context import (
 )
 
 MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
-"""An order that takes longer than this from authorization to dispatch counts as having waited."""
+"""If an authorization is older than this when a parcel is dispatched, the worker first rechecks the payment."""
 MAX_SYNC_AGE = timedelta(hours=1)
 
 
@@ -56,7 +56,7 @@ def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
 
 
 def sync_first(view: OrderView, key: RunKey, context: Context) -> StepResult | None:
-    """Return a sync request if the run must not start without the provider's current state, otherwise None."""
+    """Return a sync request if the job must not start without the provider's current state, otherwise None."""
     if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
         return None
     if key.step is Step.SHIP:
@@ -74,7 +74,7 @@ def _needs_sync(view: OrderView, key: RunKey, context: Context) -> bool:  # noqa
     match key.step:
         case Step.HAND_OVER | Step.PICK:
             return _has_waited(view, context)
-        case Step.ALLOCATE:  # the first plan delivers the digital lines
+        case Step.ALLOCATE:  # the first allocation delivers the digital lines
             has_digital = any(line.digital for line in require_placed(view).lines)
             return not order.plans and has_digital and _has_waited(view, context)
         case Step.SHIP:

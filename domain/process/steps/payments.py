@@ -1,8 +1,7 @@
 """The risk assessment, payment authorization, capture and void steps.
 
-Each `begin_*` function records that a call is starting and builds the request. Each `conclude_*` function records the
-response. If the call was started before, the worker first asks the service for the result of that attempt. Zero amounts
-skip the payment gateway, which would reject them.
+The payment steps record an event before they call the payment gateway. On a retry, the worker first asks the gateway
+for the result of the earlier call. Zero amounts are never sent to the gateway, because it would reject them.
 """
 
 from collections.abc import Sequence
@@ -303,7 +302,7 @@ def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
     if key.part == REFUND_APPROVAL:
         return StepResult(changes=_approve_due_refunds(view, context))
     if payment.prepaid_remainder():
-        # The same run continues if an unused payment is to be voided next.
+        # The same job continues if an unused payment is to be voided next.
         return StepResult(changes=_refund_unshipped(view, context), again_after=timedelta(0))
     start = payments.StartVoid(order_id=key.order_id, at=context.now)
     single_capture = payment.one_capture or context.policy.one_capture
@@ -318,7 +317,7 @@ def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
 
 
 def _refund_unshipped(view: OrderView, context: Context) -> Changes:
-    """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is booked as parcel 0."""
+    """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is recorded as parcel 0."""
     remainder = Money(amount=view.payment.remainder(), currency=require_placed(view).total.currency)
     placeholder_id = fulfillment_id(view.order_id, 0)
     captured = payments.StartCapture(

@@ -1,7 +1,7 @@
-"""The warehouse steps: request a pick, poll until the parcel ships, and cancel a pick.
+"""The steps that ask a warehouse to pick and ship a parcel, poll until it ships, or cancel that request.
 
-Manual picking makes no external calls. Shipments and reports of missing units use the same code whether a warehouse
-service or an operator reports them.
+If the shop's own staff pick the parcel, these steps call no external service. Staff then report shipments and missing
+units manually, and this module records those reports too.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """Calculate and approve refunds, and pay them through the payment gateway.
 
-A refund that is rejected, or fails after it was issued, is dead-lettered without blocking the order. An operator
-retries it or marks it as paid by other means.
+If a refund fails, its job goes to the dead-letter queue while the rest of the order continues. An operator then retries
+the refund or records that it was paid another way.
 """
 
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The step that buys a return label, and refunds it if the return is cancelled. A job's part is the return's number."""
+"""The step that buys a return shipping label, and asks the carrier to refund the label if the return is cancelled."""
 
 from orderwright.domain import outside, returns
 from orderwright.domain.fulfillment import ParcelDetailsSet
@@ -11,6 +11,7 @@ from orderwright.domain.values import by_line
 
 
 def begin_return_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
+    """Request the purchase or the refund of the label. `key.part` is the return's number."""
     item, parcel_id = view.returns.require(key.part), f"{key.order_id}:return:{key.part}"
     label = item.label
     call = label.open or returns.ReturnLabelCallStarted(

@@ -1,6 +1,6 @@
-"""Take reserved stock back from orders when loss or damage leaves a warehouse with too few units.
+"""Take allocated stock back from orders when loss or damage leaves a warehouse with too few units.
 
-The newest reservations are removed first, and those orders go through stock allocation again. A parcel keeps its stock
+The newest allocations are removed first, and those orders go through stock allocation again. A parcel keeps its stock
 if it may already have shipped: a call to the carrier is in progress, or an external warehouse is picking it.
 """
 
@@ -16,7 +16,7 @@ from orderwright.domain.values import Units
 
 
 def allocations_to_remove(stock: Stock, loss: Adjust, spared: Collection[str]) -> dict[str, int]:
-    """Return the units that each fulfillment loses, newest first, skipping those in `spared`.
+    """Return the units that each parcel loses, newest first, skipping those in `spared`.
 
     Raises `CommandRefused` if the loss exceeds the stock that can be removed.
     """

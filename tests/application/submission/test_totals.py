@@ -92,7 +92,9 @@ def test_fully_settled_order_needs_no_payment() -> None:
     marketplace = {"by": "Marketplace", "amount": 3080}
     event = placed(settled=[marketplace], payment=None)
     assert (event.payment_token, event.settled[0].by, event.settled_elsewhere()) == ("", "Marketplace", 3080)
-    assert reason(payment=None) == "payment: is missing; it is required unless the order is free or fully settled"
+    assert reason(payment=None) == (
+        "payment: is missing; it is required unless the order is free or fully settled (paid outside the gateway)"
+    )
     assert reason(settled=[marketplace, marketplace]) == "settled: is more than the total"
 
 
