@@ -338,13 +338,18 @@ class ParcelStatus(Struct, frozen=True, kw_only=True):
 
 
 class NotifyCustomer(Struct, frozen=True, kw_only=True):
-    """Request to email the customer. `facts` holds the variables for `template`."""
+    """Request to email the customer. `facts` holds the variables for `template`.
+
+    A `return_label` email has a `label_key`. The worker then sets `label` to the file to attach, if one is stored.
+    """
 
     key: str
     order_id: str
     person: Sealed | Person
     template: str
     facts: tuple[tuple[str, str], ...] = ()
+    label_key: str = ""
+    label: LabelDocument | None = None
 
 
 class CustomerNotified(Struct, frozen=True, kw_only=True):

@@ -55,6 +55,8 @@ class Parcel:
     tracking: str | None
     tracking_url: str | None
     shipped_at: datetime | None
+    pickup: bool = False
+    """The customer collects the parcel at `warehouse` once it is `ready_for_pickup`. It is then `delivered`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -103,6 +105,8 @@ class Order:
     updated_at: datetime
     position: int
     """The position of the order's latest event. Of two copies of an order, the one with the higher value is newer."""
+    original_order_id: str | None = None
+    """For a replacement, the order that the shop submitted, even if this order replaces another replacement."""
     customer: Customer | None = None
     """None unless the caller asked for personal data and it has not been erased."""
 

@@ -48,6 +48,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         parcels=tuple(_parcel(view, events, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
         returns=tuple(return_entry(view, number) for number in view.returns.by_number),
         replacement_for=decode_id(view.returns.link.order_id) if view.returns.link else None,
+        original_order_id=decode_id(view.paid_order_id()) if view.returns.link else None,
         placed_at=summary.placed_at,
         updated_at=summary.updated_at,
         position=summary.position,
@@ -96,6 +97,7 @@ def _parcel(
         tracking=tracking or None,
         tracking_url=(tracking_url(carrier, tracking) or parcel.tracking_url or None) if tracking else None,
         shipped_at=parcel.left_at,
+        pickup=parcel.is_pickup(),
     )
 
 

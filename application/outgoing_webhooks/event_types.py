@@ -9,11 +9,13 @@ from msgspec import Struct
 
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.outgoing_webhooks import payloads
-from orderwright.domain import fulfillment, order, payment
+from orderwright.application.queries.returns import return_entry
+from orderwright.domain import fulfillment, order, payment, returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.stock import Stock, StockEvent
 from orderwright.domain.values import Units
 
@@ -109,6 +111,47 @@ def _payment(envelope: Envelope[Any], view: OrderView) -> payloads.PaymentChange
     return payloads.PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel)
 
 
+def _return(envelope: Envelope[Any], view: OrderView) -> payloads.Return:
+    item = view.returns.require(envelope.event.number)
+    lines = _lines(item.opened.units, view)
+    return payloads.Return(decode_id(view.order_id), item.opened.number, item.reason, item.opened.warehouse, lines)
+
+
+def _return_label(envelope: Envelope[returns.ReturnLabelPurchased], view: OrderView) -> payloads.ReturnLabel | None:
+    label = envelope.event
+    if view.returns.require(label.number).status is returns.ReturnStatus.CANCELLED:
+        return None
+    return payloads.ReturnLabel(decode_id(view.order_id), label.number, label.carrier, label.tracking)
+
+
+def _return_received(envelope: Envelope[returns.ReturnReceived], view: OrderView) -> payloads.ReturnReceipt:
+    receipt = envelope.event
+    return payloads.ReturnReceipt(
+        order_id=decode_id(view.order_id),
+        number=receipt.number,
+        warehouse=receipt.warehouse,
+        restocked=_lines(receipt.restocked, view),
+        written_off=_lines(receipt.written_off, view),
+        complete=not view.returns.require(receipt.number).outstanding(),
+    )
+
+
+def _return_settled(envelope: Envelope[returns.ReturnSettled], view: OrderView) -> payloads.ReturnSettlement:
+    settled, entry = envelope.event, return_entry(view, envelope.event.number)
+    return payloads.ReturnSettlement(
+        order_id=entry.order_id,
+        number=entry.number,
+        reason=entry.reason,
+        parcel=entry.parcel,
+        resolution=settled.resolution,
+        lines=_lines(settled.units, view),
+        refund=settled.refunded.amount if settled.refunded else 0,
+        fee=settled.fee,
+        currency=require_placed(view).total.currency,
+        replacement_id=entry.replacement_id,
+    )
+
+
 def _stock(envelope: Envelope[StockEvent], stock: Stock) -> payloads.StockLevel:
     levels = (stock.on_hand, stock.allocated, stock.backordered, stock.available())
     return payloads.StockLevel(envelope.warehouse or "", envelope.sku or "", *levels)
@@ -157,6 +200,18 @@ EVENT_TYPES = (
         "A refund failed after `payment.refunded` was sent for it.",
         (payment.RefundBounced, payment.ExternalRefundFailed),
         _payment,
+    ),
+    EventType("return.requested", "A return was created.", (returns.ReturnRequested,), _return),
+    EventType("return.approved", "The customer may send the goods back.", (returns.ReturnApproved,), _return),
+    EventType("return.rejected", "Staff rejected a requested return.", (returns.ReturnRejected,), _return),
+    EventType("return.cancelled", "A return was cancelled before goods arrived.", (returns.ReturnCancelled,), _return),
+    EventType("return.label_purchased", "A return label is ready.", (returns.ReturnLabelPurchased,), _return_label),
+    EventType("return.received", "Some or all returned units arrived.", (returns.ReturnReceived,), _return_received),
+    EventType(
+        "return.settled",
+        "A return was settled. For a claim, such as a reshipment, this is the first event.",
+        (returns.ReturnSettled,),
+        _return_settled,
     ),
     EventType(
         "stock.changed",

@@ -14,7 +14,10 @@ from orderwright.application.feed.envelope import from_recorded
 from orderwright.application.outgoing_webhooks.event_types import EventType
 from orderwright.application.ports.outgoing_webhooks import Message
 from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
-from orderwright.domain.process.order_view import order_id_of, order_stream
+from orderwright.application.queries.returns import replacement_links
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import OrderPlaced
+from orderwright.domain.process.order_view import OrderView, order_id_of, order_stream
 
 VERSION = 1
 
@@ -33,6 +36,8 @@ class MessageBuilder:
             subject = f"{envelope.warehouse} {envelope.sku}" if envelope.sku else envelope.order_id or ""
             for kind in types:
                 if type(recorded.event) in kind.sources and (data := kind.build(envelope, state)) is not None:
+                    if isinstance(state, OrderView) and state.returns.link:
+                        data = msgspec.structs.replace(data, original_order_id=decode_id(state.paid_order_id()))
                     # The time distinguishes events that get the same position after a restore from backup.
                     identity = f"{kind.name} {recorded.position} {recorded.recorded_at.timestamp()}"
                     digest = blake2b(identity.encode(), digest_size=16).hexdigest()
@@ -47,12 +52,14 @@ class MessageBuilder:
         histories = defaultdict(list)
         for past in self._events.read({stream: 0 for recorded in events for stream in _streams(recorded)}):
             histories[past.stream].append(past)
+        first_events = (history[0].event for history in histories.values())
+        links = replacement_links(self._events, (event for event in first_events if isinstance(event, OrderPlaced)))
         for recorded in events:
-            history = (past for stream in _streams(recorded) for past in histories[stream])
-            yield (
-                recorded,
-                view_of(_order_id(recorded), [past for past in history if past.position <= recorded.position]),
-            )
+            order_id, streams = _order_id(recorded), _streams(recorded)
+            history = [past for stream in streams for past in histories[stream] if past.position <= recorded.position]
+            if (link := links.get(order_id)) and link.stream not in streams:
+                history.append(link)  # regardless of its position, because it is stored just after `OrderPlaced`
+            yield recorded, view_of(order_id, history)
 
     def _with_stock(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
         """Pair the last event of each stock stream with the current stock."""

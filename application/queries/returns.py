@@ -1,17 +1,19 @@
 """Query returns. The results have order IDs and SKUs as the shop spells them, and contain no personal data."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
-from orderwright.application.ports.store import EventReader
+from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.projections.read_models import ReadModels
 from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView
-from orderwright.domain.returns import Resolution, ReturnRequested, ReturnStatus
+from orderwright.domain.process.order_view import returns_stream
+from orderwright.domain.returns import ReplacementLinked, Resolution, ReturnStatus
 from orderwright.domain.values import Money, by_line
 
 PAGE = 100
@@ -85,7 +87,7 @@ def return_entry(view: OrderView, number: int) -> ReturnEntry:
         order_id=decode_id(view.order_id),
         number=number,
         status=item.status,
-        reason=str(opened.reason if isinstance(opened, ReturnRequested) else opened.problem or "replacement_cancelled"),
+        reason=item.reason,
         parcel=item.claim.parcel if item.claim else None,
         warehouse=opened.warehouse,
         lines=tuple(
@@ -106,3 +108,10 @@ def return_entry(view: OrderView, number: int) -> ReturnEntry:
         tracking=label.tracking if label else None,
         created_at=opened.at,
     )
+
+
+def replacement_links(store: EventReader, orders: Iterable[OrderPlaced]) -> dict[str, RecordedEvent]:
+    """Return the `ReplacementLinked` events of these orders by encoded ID. Only free orders need a database read."""
+    free = {returns_stream(order.order_id): order.order_id for order in orders if not order.total.amount}
+    events = store.read(dict.fromkeys(free, 0)) if free else ()
+    return {free[recorded.stream]: recorded for recorded in events if isinstance(recorded.event, ReplacementLinked)}

@@ -1,4 +1,4 @@
-"""Payment, shipment and stock reports for a range of days, computed from the events."""
+"""Payment, shipment, return and stock reports for a range of days, computed from the events."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -6,6 +6,7 @@ from typing import NamedTuple
 from orderwright.application.queries.point_in_time import HistoryStore
 from orderwright.application.reports.payments import PaymentRow, payment_rows
 from orderwright.application.reports.period import Period
+from orderwright.application.reports.returns import ReturnRow, return_rows
 from orderwright.application.reports.shipments import ShipmentRow, shipment_rows
 from orderwright.application.reports.stock import StockMovementRow, stock_rows
 
@@ -21,5 +22,6 @@ class Report(NamedTuple):
 REPORTS: Mapping[str, Report] = {
     "payments": Report("captures, refunds and chargebacks", PaymentRow._fields, payment_rows),
     "shipments": Report("shipped order lines with tracking numbers", ShipmentRow._fields, shipment_rows),
+    "returns": Report("returned, refunded and replaced units", ReturnRow._fields, return_rows),
     "stock": Report("opening stock, movements and closing stock", StockMovementRow._fields, stock_rows),
 }

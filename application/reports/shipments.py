@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
+from orderwright.application.queries.returns import replacement_links
 from orderwright.application.reports.period import Period
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.id_encoding import decode_id
@@ -31,6 +32,7 @@ class ShipmentRow(NamedTuple):
     shipped_at: str
     position: int
     shop_order_id: str
+    original_order_id: str
 
 
 def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
@@ -41,8 +43,9 @@ def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
             parcels[recorded.stream] = DECIDER.evolve(parcels[recorded.stream], recorded.event)
         order_ids = {parcel.created.order_id for parcel in parcels.values() if parcel.created}
         orders = _orders(store, order_ids)
+        links = replacement_links(store, orders.values())
         for recorded in page:
-            yield from _rows(recorded, parcels[recorded.stream], orders, period)
+            yield from _rows(recorded, parcels[recorded.stream], orders, links, period)
 
 
 def _orders(store: HistoryStore, order_ids: set[str]) -> dict[str, OrderPlaced]:
@@ -52,7 +55,11 @@ def _orders(store: HistoryStore, order_ids: set[str]) -> dict[str, OrderPlaced]:
 
 
 def _rows(
-    recorded: RecordedEvent, parcel: Fulfillment, orders: Mapping[str, OrderPlaced], period: Period
+    recorded: RecordedEvent,
+    parcel: Fulfillment,
+    orders: Mapping[str, OrderPlaced],
+    links: Mapping[str, RecordedEvent],
+    period: Period,
 ) -> Iterator[ShipmentRow]:
     order_id, _, number = recorded.stream.removeprefix("fulfillment-").rpartition("+")
     event, warehouse = recorded.event, parcel.created.warehouse if parcel.created else ""
@@ -76,6 +83,7 @@ def _rows(
             shipped_at=period.format_time(event.at),
             position=recorded.position,
             shop_order_id=orders[order_id].shop_order_id or decode_id(order_id),
+            original_order_id=decode_id(links[order_id].event.paid_order_id) if order_id in links else "",
         )
 
 

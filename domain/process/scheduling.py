@@ -31,6 +31,7 @@ from orderwright.domain.process.order_view import (
 )
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
+from orderwright.domain.returns import emails as return_emails
 
 
 class Template:
@@ -43,6 +44,7 @@ class Template:
     PAYMENT_DECLINED = 1_000  # plus the number of the authorization
     CANCELLED = 2_000  # plus the number of the cancellation
     REFUNDED = 3_000_000  # plus the number of the refund
+    RETURN = return_emails.ORDINAL_BASE  # see `return_emails.parse_ordinal`
 
 
 AUTHORIZATION = 1
@@ -399,6 +401,8 @@ def _notification_runs(view: OrderView) -> Iterator[DesiredRun]:
         emails += [(0, Template.REFUNDED + number) for number, refund in refunds.items() if refund.is_done()]
     if HoldReason.AWAITING_PAYMENT in view.order.holds and view.payment.declined:
         emails.append((0, Template.PAYMENT_DECLINED + view.payment.authorizations))
+    if view.returns.by_number:
+        emails += [(0, ordinal) for ordinal in return_emails.due_ordinals(view.returns)]
     for part, template in emails:
         key = (Step.NOTIFY, part, template)
         if key not in view.process.done and key not in view.process.failed:

@@ -50,6 +50,12 @@ class Return(Struct, frozen=True, kw_only=True):
         """The opening event if this is a claim, otherwise None."""
         return self.opened if isinstance(self.opened, ClaimOpened) else None
 
+    @property
+    def reason(self) -> str:
+        """A `ReturnReason`, a `ParcelProblem`, or `replacement_cancelled`."""
+        opened = self.opened
+        return str(opened.reason if isinstance(opened, ReturnRequested) else opened.problem or "replacement_cancelled")
+
     def is_open(self) -> bool:
         """Return whether the return still needs a decision, goods or a settlement."""
         return self.status in {ReturnStatus.REQUESTED, ReturnStatus.APPROVED, ReturnStatus.RECEIVED}

@@ -214,6 +214,7 @@ class Services:
             password=password.get_secret_value() if password else "",
             sender=settings.mail_from,
             templates=settings.mail_templates,
+            warehouses={warehouse: sender.address() for warehouse, sender in settings.ship_from.items()},
             language=settings.mail_language,
             tracking_url=settings.tracking_url,
             tracking_urls=settings.tracking_urls,

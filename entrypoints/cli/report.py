@@ -1,4 +1,4 @@
-"""`orderwright report`: export payments, shipments or stock movements for a range of days."""
+"""`orderwright report`: export payments, shipments, returns or stock movements for a range of days."""
 
 import sys
 from datetime import UTC, datetime
@@ -16,7 +16,8 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 def report(
     cli: Cli,
     name: Annotated[
-        Literal["payments", "shipments", "stock"], typer.Argument(metavar="REPORT", help="the report to print")
+        Literal["payments", "shipments", "returns", "stock"],
+        typer.Argument(metavar="REPORT", help="the report to print"),
     ],
     *,
     first: Annotated[
@@ -31,7 +32,7 @@ def report(
     ] = "table",
     as_json: Annotated[bool, typer.Option("--json", help="shorthand for --output json")] = False,
 ) -> None:
-    """Export payments, shipments or stock for a range of days.
+    """Export payments, shipments, returns or stock for a range of days.
 
     Both days are included and follow the time_zone setting. Amounts are in major units, such as 12.50.
     """

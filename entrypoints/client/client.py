@@ -8,7 +8,7 @@ from datetime import datetime
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
-from orderwright.application.api import events, orders, stock, submission
+from orderwright.application.api import events, orders, returns, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
 from orderwright.application.api.models import Order, Page, Stock
@@ -19,6 +19,7 @@ from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.queries.returns import ReturnEntry
 from orderwright.application.submission import Refusal
 from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
 from orderwright.domain.event import Event
@@ -202,6 +203,21 @@ class Client:
             limit=limit,
             cursor=cursor,
         )
+
+    def list_returns(
+        self, *, status: str | None = None, limit: int = 50, cursor: str | None = None
+    ) -> Page[ReturnEntry]:
+        """List the returns of all orders, latest status change first. For one order, read `Order.returns`.
+
+        Args:
+            status: A value of `ReturnEntry.status`.
+            limit: The page size, up to 200.
+            cursor: The `next_cursor` of the previous page.
+
+        Returns:
+            One page of returns.
+        """
+        return self._call(returns.list_returns, status=status, limit=limit, cursor=cursor)
 
     def get_stock(self, sku: str) -> Stock:
         """Get the stock of a SKU, as of the last event that the projector processed.

@@ -1,7 +1,7 @@
 """Decrypt personal data just before it is sent to an external service, so the domain never sees plaintext.
 
 A service may repeat personal data in a response or error ("no such street: ..."). This module redacts that data,
-because Orderwright stores responses and errors in its database. It also encrypts and stores label files.
+because Orderwright stores responses and errors in its database. It also stores and reads encrypted label files.
 """
 
 import re
@@ -72,6 +72,8 @@ class DecryptingGateway:
                 return Refused(code="no_address")
             raise Poison("the personal data of this order was erased")
         request = replace(request, person=person)
+        if isinstance(request, NotifyCustomer) and (label_key := request.label_key):
+            request = replace(request, label=run_blocking(lambda: self._read_label(label_key)))
         try:
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
         except OrderwrightError as error:
@@ -104,6 +106,16 @@ class DecryptingGateway:
                 self._labels.add(key, EncryptedLabel(customer_key.owner, document.media_type, ciphertext))
         except StoreUnavailable as error:
             raise OutcomeUnknown(f"cannot store the label file: {error.reason}", remembered=True) from None
+
+    def _read_label(self, key: str) -> LabelDocument | None:
+        try:
+            label = self._labels.get(key) if self._labels else None
+            customer_key = self._key_store.key(label.owner) if label else None
+        except StoreUnavailable as error:
+            raise Transient(f"cannot read the label file: {error.reason}") from None
+        if label is None or customer_key is None:
+            return None
+        return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))
 
     def _decrypt(self, encrypted: Sealed) -> Person | None:
         try:

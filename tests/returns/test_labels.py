@@ -37,9 +37,10 @@ def test_a_label_whose_response_was_lost_during_a_cancellation_is_found_and_refu
 
 
 def test_a_rejected_label_is_listed_and_can_be_ordered_again(delivered, monkeypatch):
+    delivered.do(c.CreateReturn("o1"))
     with monkeypatch.context() as patch:
         patch.setattr(delivered.world, "call", lambda *_, **__: Refused(code="no_rate"))
-        delivered.do(c.CreateReturn("o1", label=True))
+        delivered.do(c.RequestReturnLabel("o1", number=1))
     assert delivered.items() == ["return-1-label-1"]
     delivered.do(c.RequestReturnLabel("o1", number=1))
     assert (len(return_labels(delivered)), delivered.items()) == (1, [])
@@ -52,7 +53,7 @@ def test_an_operator_can_resolve_a_purchase_with_an_unknown_outcome(delivered, h
     [dead], view = delivered.store.runs(), delivered.view("o1")
     result = steps.resolve_manually(view, dead.key, happened, "T1", steps.Context(now=delivered.store.now()))
     jobs = react(Transition.of(view, result.changes).after, delivered.policy)
-    assert [job.key.ordinal for job in jobs] == next_ordinals
+    assert [job.key.ordinal for job in jobs if job.key.step == "return_label"] == next_ordinals
 
 
 def test_a_pickup_order_without_an_address_gets_no_return_label(stocked):

@@ -13,6 +13,7 @@ import pytest
 from standardwebhooks import Webhook, WebhookVerificationError
 from typer.testing import CliRunner
 
+from orderwright import commands
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.doctor.outgoing_webhooks import examine
@@ -105,6 +106,7 @@ def test_order_events_arrive_signed_and_in_order(shop, webhooks):
     assert receiver.types("earlier") == []
     assert data["parcel.shipped"] == {
         "order_id": "#7/é",
+        "original_order_id": None,
         "parcel": 1,
         "warehouse": "north",
         "carrier": view.fulfillments[1].carrier,
@@ -115,6 +117,30 @@ def test_order_events_arrive_signed_and_in_order(shop, webhooks):
     assert data["payment.captured"]["amount"] == data["order.accepted"]["total"] == view.order.placed.total.amount
 
 
+def test_events_of_replacement_orders_name_the_order_that_the_shop_submitted(shop, webhooks):
+    receiver, worker = webhooks.add("return.*", "order.accepted", "parcel.shipped"), shop.worker()
+    shop.receive("cup", 5)
+    shop.place_lines(encode_id("#7"), OrderLine(number=1, sku="cup", quantity=2, amount=900, line_id="L1"))
+    for command in (
+        commands.CreateReturn("#7"),
+        commands.ReceiveReturn("#7", number=1, lines={1: 1}, restock=False, resolution="replace"),
+        commands.ResolveParcel("#7-R1", problem="damaged", resolution="replace"),
+        commands.ResolveParcel("#7-R1-R1", problem="damaged", resolution="refund", fee=50),
+    ):
+        drive(shop, lambda order_id=command.order_id: shop.closed(encode_id(order_id)), worker, woken=True)
+        shop.handler.execute(command, actor="test")
+    webhooks.send()
+    assert receiver.types("#7")[2:] == ["return.requested", "return.approved", "return.received", "return.settled"]
+    assert receiver.types("#7-R1-R1") == ["order.accepted", "parcel.shipped", "return.settled"]
+    data = {(event["data"]["order_id"], event["type"]): event["data"] for event in receiver.events()}
+    originals = {(item["order_id"], item["original_order_id"]) for item in data.values()}
+    assert originals == {("#7", None), ("#7-R1", "#7"), ("#7-R1-R1", "#7")}
+    assert data["#7", "return.received"]["written_off"] == [{"line": 1, "line_id": "L1", "sku": "cup", "quantity": 1}]
+    assert not data["#7", "return.received"]["complete"]
+    assert data["#7", "return.settled"]["replacement_id"] == "#7-R1"
+    assert data["#7-R1-R1", "return.settled"]["refund"] == 400
+
+
 def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop, webhooks):
     receiver = webhooks.add("order.held", "order.released", "order.cancelled")
     shop.place("A")
@@ -123,7 +149,7 @@ def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop
     drive(shop, lambda: shop.closed("A"), shop.worker())
     webhooks.send()
     held, released, cancelled = (event["data"] for event in receiver.events())
-    assert held == {"order_id": "A", "reason": "OTHER", "holds": ["OTHER"]}
+    assert held == {"order_id": "A", "original_order_id": None, "reason": "OTHER", "holds": ["OTHER"]}
     assert released["holds"] == []
     assert (cancelled["reason"], cancelled["partial"]) == ("customer", False)
 
@@ -139,7 +165,14 @@ def test_lost_parcel_and_refund_are_reported(shop, webhooks):
     append(shop, "A", "payment-A", payment.ExternalRefundFailed(**refund))
     webhooks.send()
     assert receiver.types("A") == ["parcel.lost", "payment.refunded", "payment.refund_failed"]
-    expected = {"order_id": "A", "amount": 5, "currency": "EUR", "reference": "re_1", "parcel": None}
+    expected = {
+        "order_id": "A",
+        "original_order_id": None,
+        "amount": 5,
+        "currency": "EUR",
+        "reference": "re_1",
+        "parcel": None,
+    }
     assert receiver.events()[1]["data"] == expected
 
 

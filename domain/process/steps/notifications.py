@@ -10,6 +10,7 @@ from orderwright.domain.process.order_view import OrderView, process_stream
 from orderwright.domain.process.scheduling import Template
 from orderwright.domain.process.steps.context import Context, StepResult, require_placed, unexpected_response
 from orderwright.domain.process.steps.manual_responses import MANUAL
+from orderwright.domain.returns.emails import ReturnEmail, parse_ordinal
 from orderwright.domain.values import Units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]
@@ -29,6 +30,7 @@ def begin_notify(view: OrderView, key: RunKey, _context: Context) -> StepResult:
         person=(*view.order.former_people, require_placed(view).person)[0],
         template=template,
         facts=variables,
+        label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
     )
     return StepResult(request=request)
 
@@ -62,6 +64,8 @@ def _email_content(view: OrderView, key: RunKey) -> EmailContent:  # noqa: PLR09
             )
         case Template.DELAYED:
             return "order_delayed", (_lines_variable([backorder.units for backorder in view.order.backorders]),)
+        case number if number > Template.RETURN:
+            return _return_email(view, *parse_ordinal(number))
         case number if number > Template.REFUNDED:
             refund = view.payment.refunds[number - Template.REFUNDED]
             return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
@@ -78,6 +82,24 @@ def _shipped_email(view: OrderView, number: int) -> EmailContent:
     has_carrier = tracking and parcel.carrier not in {"", MANUAL}
     link = [("tracking_url", parcel.tracking_url)] if parcel.tracking_url else []
     return "parcel_shipped", (("tracking", tracking), *([("carrier", parcel.carrier)] if has_carrier else []), *link)
+
+
+def _return_email(view: OrderView, number: int, email: ReturnEmail) -> EmailContent:
+    item = view.returns.require(number)
+    variables = [("return_number", str(number))]
+    if email is ReturnEmail.REPLACEMENT_CREATED and item.settlement:
+        variables += [
+            _lines_variable(item.settlement.units),
+            ("replacement", decode_id(item.settlement.replacement_id)),
+        ]
+    elif email is not ReturnEmail.RETURN_RECEIVED:  # the received units can change between two attempts
+        variables += [_lines_variable(item.opened.units), ("warehouse", item.opened.warehouse)]
+    return email.name.lower(), tuple(variables)
+
+
+def _label_key(view: OrderView, ordinal: int) -> str:
+    label = view.returns.require(parse_ordinal(ordinal)[0]).label.purchased
+    return label.key if label else ""
 
 
 def _amount_variables(amount: int, currency: str) -> tuple[tuple[str, str], ...]:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from orderwright.application.queries.labels import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Template
+from orderwright.domain.returns.emails import parse_ordinal
 
 __all__ = [
     "ADDRESS",
@@ -138,6 +139,9 @@ def email_description(part: int, ordinal: int) -> str:  # noqa: PLR0911 - one ca
             return "order confirmation"
         case Template.DELAYED:
             return "delay notice"
+        case number if number > Template.RETURN:
+            return_number, email = parse_ordinal(number)
+            return f"{status(email.name)} (return {return_number})"
         case number if number > Template.REFUNDED:
             return "refund notice"
         case number if number > Template.CANCELLED:

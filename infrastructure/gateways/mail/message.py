@@ -13,8 +13,12 @@ from email.message import EmailMessage
 from email.policy import SMTP, SMTPUTF8
 from hashlib import sha256
 
+from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender
 from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
+
+LABEL_EXTENSIONS = {"application/pdf": "pdf", "image/png": "png", "image/svg+xml": "svg"}
+"""The label formats that a customer can print without a label printer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,7 +32,9 @@ class Message:
     needs_utf8: bool
 
 
-def compose(email: RenderedEmail, *, key: str, sender: Sender, to: Mailbox) -> Message:
+def compose(
+    email: RenderedEmail, *, key: str, sender: Sender, to: Mailbox, label: LabelDocument | None = None
+) -> Message:
     key_hash = sha256(key.encode()).hexdigest()[:40]
     needs_utf8 = not to.local_part.isascii()
     mail = EmailMessage(policy=SMTPUTF8 if needs_utf8 else SMTP)
@@ -46,6 +52,10 @@ def compose(email: RenderedEmail, *, key: str, sender: Sender, to: Mailbox) -> M
     mail.set_content(email.text, cte="quoted-printable")
     if email.html is not None:
         mail.add_alternative(email.html, subtype="html", cte="quoted-printable")
+    if label:
+        maintype, subtype = label.media_type.split("/")
+        filename = f"return-label.{LABEL_EXTENSIONS[label.media_type]}"
+        mail.add_attachment(label.content, maintype=maintype, subtype=subtype, filename=filename)
     return Message(
         message_id=message_id,
         sender=str(sender.mailbox),

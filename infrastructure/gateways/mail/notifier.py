@@ -13,9 +13,10 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import require_decrypted
+from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.addresses import Sender, mailbox
 from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
-from orderwright.infrastructure.gateways.mail.message import compose
+from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, compose
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer
 from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
@@ -27,10 +28,13 @@ from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLink
 class SmtpNotifier:
     """Renders and sends customer emails. Thread-safe."""
 
-    def __init__(self, pool: SmtpPool, renderer: EmailRenderer, sender: Sender) -> None:
+    def __init__(
+        self, pool: SmtpPool, renderer: EmailRenderer, sender: Sender, warehouses: Mapping[str, Address] | None = None
+    ) -> None:
         self._pool = pool
         self._renderer = renderer
         self._sender = sender
+        self._warehouses = warehouses or {}
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
         person = require_decrypted(request.person)
@@ -39,11 +43,16 @@ class SmtpNotifier:
         to = mailbox(person.email)
         if to is None:
             return Refused(code="bad_address")
+        if request.label_key and not (request.label and request.label.media_type in LABEL_EXTENSIONS):
+            return Refused(code="no_printable_label")
+        facts = dict(request.facts)
+        if address := self._warehouses.get(facts.get("warehouse", "")):
+            facts["return_address"] = _format_address(address)
         customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
         email = self._renderer.render(
-            request.template, dict(request.facts), order=id_encoding.decode_id(request.order_id), to=customer
+            request.template, facts, order=id_encoding.decode_id(request.order_id), to=customer
         )
-        message = compose(email, key=request.key, sender=self._sender, to=to)
+        message = compose(email, key=request.key, sender=self._sender, to=to, label=request.label)
         return self._pool.send(message) or CustomerNotified(message_id=message.message_id)
 
     def check(self) -> str | None:
@@ -63,6 +72,7 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
     language: str = ENGLISH,
     tracking_url: str = "",
     tracking_urls: Mapping[str, str] | None = None,
+    warehouses: Mapping[str, Address] | None = None,
     threads: int,
     deadline_s: float,
     tls: ssl.SSLContext | None = None,
@@ -76,7 +86,14 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
             templates, shop=from_address.name, language=language, links=TrackingLinks(tracking_url, tracking_urls)
         ),
         from_address,
+        warehouses,
     )
+
+
+def _format_address(address: Address) -> str:
+    city = " ".join(filter(None, (address.postal_code, address.city)))
+    parts = (address.company, address.name, address.street, address.street2, city, address.region, address.country)
+    return ", ".join(filter(None, parts))
 
 
 def _create_renderer(directory: Path | None, *, shop: str, language: str, links: TrackingLinks) -> EmailRenderer:

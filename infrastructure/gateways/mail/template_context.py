@@ -19,6 +19,19 @@ _REASONS: tuple[Variables, ...] = tuple({"reason": str(reason)} for reason in Ca
 
 _LINES: tuple[Variables, ...] = tuple({"lines": f"2 x A, 1 x B{more}"} for more in ("", ", and 3 more"))
 
+_RETURNS: tuple[Variables, ...] = tuple(
+    {**lines, "return_number": "1", "warehouse": "MAIN", "return_address": address}
+    for lines, address in zip(_LINES, ("Shop, 1 Main Street, Bath, GB", ""), strict=True)
+)
+
+_RETURN_EMAILS: Mapping[str, tuple[Variables, ...]] = {
+    "return_approved": _RETURNS,
+    "return_rejected": _RETURNS,
+    "return_label": _RETURNS,
+    "return_received": ({"return_number": "1"},),
+    "replacement_created": tuple({**lines, "return_number": "1", "replacement": "1001-R1"} for lines in _LINES),
+}
+
 EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "order_placed": tuple({**lines, "amount": "1990", "currency": "EUR"} for lines in _LINES),
     "order_delayed": _LINES,
@@ -29,10 +42,11 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "order_cancelled": _REASONS,
     "lines_cancelled": tuple({**reason, **lines} for reason in _REASONS for lines in _LINES),
     "refunded": ({"amount": "1990", "currency": "EUR"},),
+    **_RETURN_EMAILS,
 }
 """Every email template name, with sample variables that exercise its branches during validation."""
 
-OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "ready_for_pickup"})
+OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "ready_for_pickup", *_RETURN_EMAILS})
 """Emails that not every shop sends. A language may omit them, in which case English is used."""
 
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u061c\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
@@ -52,6 +66,8 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
     if "tracking" in facts:
         carrier = values.setdefault("carrier", "")
         values["tracking_url"] = links.url_for(str(carrier), facts["tracking"]) or values.get("tracking_url", "")
+    if "warehouse" in facts:
+        values.setdefault("return_address", "")
     if "lines" in facts:
         more = _MORE_SUFFIX.search(facts["lines"])
         listed = facts["lines"][: more.start()] if more else facts["lines"]

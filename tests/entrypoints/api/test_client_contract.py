@@ -28,6 +28,7 @@ from orderwright.events import HoldPlaced
 from tests.application.queries.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.corpus import document
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
+from tests.entrypoints.web.dashboard.test_store_pickup import submit as submit_pickup
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive
 
@@ -242,9 +243,21 @@ def test_an_exchange_links_the_return_and_its_replacement_order(client, shop, da
     exchange = commands.ReceiveReturn("1", number=number, restock=False, resolution="replace", skus={1: "pot"})
     replacement = client.get_order(client.execute(exchange, key="k").effect.replacement_id)
     assert (replacement.replacement_for, replacement.lines[0].sku) == ("1", "pot")
+    assert replacement.original_order_id == "1"
     [entry] = client.get_order("1").returns
     assert (entry.status, entry.replacement_id) == ("settled", replacement.order_id)
     catch_up(database)
-    assert client.call("list_returns", status="settled").items == (entry,)
+    assert client.list_returns(status="settled").items == (entry,)
     with pytest.raises(CommandRefused, match="none was ordered"):
         client.call("get_return_label", order_id="1", number=number)
+
+
+def test_a_parcel_shows_store_pickup_and_its_readiness(client, shop):
+    submit_pickup(shop)
+    [parcel] = client.get_order("o1").parcels
+    assert (parcel.pickup, parcel.status, parcel.tracking) == (True, "picking", None)
+    for command, status in ((commands.MarkReadyForPickup, "ready_for_pickup"), (commands.MarkCollected, "delivered")):
+        client.execute(command("o1"))
+        assert client.get_order("o1").parcels[0].status == status
+    with pytest.raises(CommandRefused, match="pickup order has no address"):
+        client.execute(commands.CreateReturn("o1", label=True))

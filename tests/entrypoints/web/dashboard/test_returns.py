@@ -1,5 +1,7 @@
 """Returns, exchanges and reshipments through the dashboard's forms."""
 
+import csv
+
 import pytest
 
 from orderwright import commands
@@ -70,3 +72,29 @@ def test_a_reshipment_asks_about_earlier_refunds_and_can_be_refunded_after_cance
     assert "refund EUR 20.00" in admin.follow(
         admin.submit("/order/o1-R1", "/resolve-replacement/", resolution="refund")
     )
+
+
+def test_reports_list_returned_units_and_link_replacements(shop, admin):
+    def report(name, *columns):
+        rows = csv.DictReader(admin.get(f"/reports?report={name}&from=2020-01-01").text.splitlines())
+        return [tuple(row[column] for column in columns) for row in rows]
+
+    shop.receive("pot", 1)
+    for command in (
+        commands.RefundOrder("o1", lines={1: 1}),
+        commands.CreateReturn("o1", lines={1: 2}),
+        commands.ReceiveReturn("o1", number=1, restock=False),
+        commands.SettleReturn("o1", number=1, resolution="refund", fee=100, earlier_refunds="deduct"),
+        commands.ResolveParcel("o1", problem="damaged", resolution="replace", skus={1: "pot"}),
+    ):
+        shop.handler.execute(command, actor="staff")
+    drive(shop, lambda: shop.closed("o1-R2"), woken=True)
+    assert report("returns", "action", "quantity", "refund", "fee", "replacement_id") == [
+        ("requested", "2", "0.00", "0.00", ""),
+        ("written_off", "2", "0.00", "0.00", ""),
+        ("refunded", "1", "9.00", "1.00", ""),
+        ("already_refunded", "1", "0.00", "0.00", ""),
+        ("claimed", "1", "0.00", "0.00", ""),
+        ("replaced", "1", "0.00", "0.00", "o1-R2"),
+    ]
+    assert report("shipments", "order_id", "original_order_id") == [("o1", ""), ("o1-R2", "o1")]

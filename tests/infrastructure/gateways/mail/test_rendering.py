@@ -177,3 +177,11 @@ def test_example_template_in_the_docs_renders(write_template: Write, tmp_path: P
 
 def test_missing_template_directory_is_reported(tmp_path: Path) -> None:
     assert "directory not found" in str(check_templates(tmp_path / "nowhere")[0])
+
+
+def test_a_custom_language_without_return_templates_stays_valid(write_template: Write, tmp_path: Path) -> None:
+    for name in ("parcel_shipped", "payment_declined", "payment_unfinished", "order_cancelled", "lines_cancelled"):
+        write_template(f"fr/{name}.txt", "Subject: Commande\n\nBonjour")
+    write_template("fr/refunded.txt", "Subject: Remboursement\n\n{{ amount }}")
+    assert problems(tmp_path) == []
+    assert render("return_received", {"return_number": "1"}, directory=tmp_path, language="fr").language == "en"

@@ -1,0 +1,95 @@
+"""The returns report: one row per order line each time that units are requested, received or settled."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import date
+from decimal import Decimal
+from typing import NamedTuple
+
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.queries.point_in_time import HistoryStore, read_history
+from orderwright.application.reports.period import Period
+from orderwright.domain import returns
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import major_units
+from orderwright.domain.process.order_view import OrderView, order_id_of
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.returns import Resolution, ReturnReceived, ReturnSettled
+from orderwright.domain.values import Units
+
+_ACTIONS: Mapping[type, str] = {
+    returns.ReturnRequested: "requested",
+    returns.ClaimOpened: "claimed",
+    returns.ReturnRejected: "rejected",
+    returns.ReturnCancelled: "cancelled",
+}
+_SETTLEMENTS = {Resolution.REFUND: "refunded", Resolution.REPLACE: "replaced", Resolution.NONE: "not_compensated"}
+
+
+class ReturnRow(NamedTuple):
+    """Amounts are in major units. Only the first row of a settlement has them, so that the columns can be summed."""
+
+    date: date
+    order_id: str
+    return_number: int
+    action: str
+    line: int
+    line_id: str
+    sku: str
+    quantity: int
+    reason: str
+    warehouse: str
+    currency: str
+    refund: Decimal
+    fee: Decimal
+    replacement_id: str
+    original_order_id: str
+    position: int
+
+
+def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
+    """Yield the period's rows, oldest first. Only one page of orders is in memory."""
+    for page in read_history(store, (*_ACTIONS, ReturnReceived, ReturnSettled), since=period.start, until=period.end):
+        order_ids = {recorded.stream: order_id_of(recorded.stream) or "" for recorded in page}
+        views = {view.order_id: view for view in read_views(store, list(order_ids.values()))}
+        for recorded in page:
+            yield from _rows(recorded, views[order_ids[recorded.stream]], period)
+
+
+def _rows(recorded: RecordedEvent, view: OrderView, period: Period) -> Iterator[ReturnRow]:
+    event, placed = recorded.event, require_placed(view)
+    item, currency = view.returns.require(event.number), placed.total.currency
+    line_ids = {line.number: line.line_id for line in placed.lines}
+    settled = event if isinstance(event, ReturnSettled) else None
+    refund, fee = (settled.refunded.amount, settled.fee) if settled and settled.refunded else (0, 0)
+    for action, group in _units_by_action(event, item).items():
+        for units in group:
+            yield ReturnRow(
+                date=period.day_of(recorded),
+                order_id=decode_id(view.order_id),
+                return_number=event.number,
+                action=action,
+                line=units.line,
+                line_id=line_ids[units.line],
+                sku=decode_id(units.sku),
+                quantity=units.quantity,
+                reason=item.reason,
+                warehouse=event.warehouse if isinstance(event, ReturnReceived) else item.opened.warehouse,
+                currency=currency,
+                refund=major_units(refund, currency),
+                fee=major_units(fee, currency),
+                replacement_id=decode_id(settled.replacement_id) if settled else "",
+                original_order_id=decode_id(view.paid_order_id()) if view.returns.link else "",
+                position=recorded.position,
+            )
+            refund = fee = 0
+
+
+def _units_by_action(event: object, item: returns.Return) -> Mapping[str, Sequence[Units]]:
+    match event:
+        case ReturnReceived():
+            return {"restocked": event.restocked, "written_off": event.written_off}
+        case ReturnSettled():
+            return {_SETTLEMENTS[event.resolution]: event.units, "already_refunded": event.already_refunded}
+        case _:
+            return {_ACTIONS[type(event)]: item.opened.units}
