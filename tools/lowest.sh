@@ -25,3 +25,7 @@ fi
     tests/infrastructure/serialization/test_codec.py tests/application/settings/test_startup_settings.py tests/application/support/test_logs.py tests/application/submission \
     tests/infrastructure/gateways tests/infrastructure/messaging/test_memory_broker.py tests/infrastructure/postgres/test_pooler.py \
     tests/entrypoints/cli/test_help.py tests/entrypoints/web/dashboard/test_auth.py tests/entrypoints/web/dashboard/test_read_only_pages.py
+
+# SQLAlchemy is tested only here. Wherever it is installed, pgmq imports it, which slows the start of every process.
+"$uv" pip install --quiet --python "$python" -c "$workdir/lowest.txt" "sqlalchemy>=2,<2.2"
+"$python" -m pytest -q -p no:cacheprovider -W default::DeprecationWarning -k sqlalchemy tests/workers/intake/test_outbox.py

@@ -184,6 +184,7 @@ def test_the_documented_privileges_are_required_and_sufficient(connection, empty
 
 
 def test_sqlalchemy_submits_in_the_sessions_transaction(empty_database):
+    pytest.importorskip("sqlalchemy", reason="runs in `make lowest`")
     from sqlalchemy import NullPool, create_engine
     from sqlalchemy.orm import Session
 
@@ -200,7 +201,8 @@ def test_sqlalchemy_submits_in_the_sessions_transaction(empty_database):
         outbox.submit(engine, order_line(3))
 
 
-def test_async_connections_submit_in_their_transaction(connection, empty_database):
+def test_async_psycopg_and_sqlalchemy_submit_in_their_transaction(connection, empty_database):
+    pytest.importorskip("sqlalchemy", reason="runs in `make lowest`")
     from sqlalchemy import NullPool
     from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
