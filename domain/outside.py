@@ -4,9 +4,9 @@ Domain code only builds requests; a worker decrypts any personal data in them an
 effect has an idempotency key that stays the same across retries. The service uses the key to detect duplicates and to
 look up the result of an earlier request.
 
-An adapter returns a business rejection as a response. For failures it raises an exception from `domain.errors`:
-`Unavailable` (request not delivered), `Transient` (retry later), `OutcomeUnknown` (request may have been processed) or
-`Poison` (invalid response).
+An adapter returns a business rejection, such as a declined card, as a normal response. For a technical failure it
+raises an exception from `domain.errors`: `Unavailable` (request not delivered), `Transient` (retry later),
+`OutcomeUnknown` (request may have been processed) or `Poison` (invalid response).
 """
 
 from datetime import datetime, timedelta
@@ -67,7 +67,7 @@ MUST_ACT = "customer_must_act"
 class PaymentDeclined(Struct, frozen=True, kw_only=True):
     """A declined authorization. `hard` means that this payment method must not be retried.
 
-    `available` is what the checkout authorized, if its amount or currency is the reason.
+    `available` is the amount that the checkout authorized. It is set if the amount or currency caused the decline.
     """
 
     code: str
@@ -221,7 +221,7 @@ LABEL_UNAVAILABLE = "label_unavailable: "
 class LabelBought(Struct, frozen=True, kw_only=True):
     """A purchased label. If `followed` is false, `tracking` is only an internal name and cannot be tracked.
 
-    `voidable` means that people can void the label at the provider, so tracking starts before the parcel ships.
+    `voidable` means that staff can void the label at the shipping provider, so tracking starts before shipment.
     """
 
     tracking: str

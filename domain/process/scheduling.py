@@ -1,17 +1,7 @@
 """Scheduling rules: which jobs an order needs now, and when they are due.
 
 An order starts with the steps that are cheap or easy to undo: risk assessment, payment authorization and stock
-allocation. In addition:
-
-- A job that has called an external service stays scheduled until its result is known, whatever else happens.
-- A preorder's fraud risk and any payment made at checkout are checked immediately; the other steps wait for its release
-  date.
-- If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
-- A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
-- A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
-  voided or refunded.
-- Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
-- While an order waits for its current status from the payment provider, no step starts that moves money or goods.
+allocation. Shipping and payment capture follow.
 """
 
 from collections.abc import Iterator, Sequence
@@ -35,7 +25,7 @@ from orderwright.domain.returns import emails as return_emails
 
 
 class Template:
-    """Ordinals of `notify` runs. The ordinal selects the email template."""
+    """Ordinals of `notify` jobs. The ordinal selects the email template."""
 
     SHIPPED = 1
     PLACED = 2
@@ -48,38 +38,49 @@ class Template:
 
 
 AUTHORIZATION = 1
-"""The `part` of `expire` runs for authorizations. Those for holds use part 0."""
+"""The `part` of `expire` jobs for authorizations. Those for holds use part 0."""
 REFUND_APPROVAL = 1
-"""The `part` of `void` runs that approve an automatic refund."""
+"""The `part` of `void` jobs that approve an automatic refund."""
 LIST_RECHECK = timedelta(hours=1)
 PENDING_REFUND_RECHECK = timedelta(hours=6)
 
 
 def desired_runs(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
-    """Return the runs that the order needs, including those that a dead-lettered run blocks."""
+    """Return the jobs that the order needs, including those that a dead-lettered job blocks.
+
+    - A job that has called an external service stays scheduled until its result is known, whatever else happens.
+    - A preorder's fraud risk and any payment made at checkout are checked immediately; the other steps wait for its
+      release date.
+    - If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
+    - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
+    - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
+      voided or refunded.
+    - Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
+    - While an order waits for its current status from the payment provider, no step starts that moves money or goods.
+    """
     if view.order.placed is None:
         return frozenset()
-    runs = frozenset(
+    jobs = frozenset(
         (
-            *_payment_runs(view, policy),
-            *_failed_refund_runs(view),
-            *_order_runs(view, policy),
-            *_parcel_runs(view),
-            *_notification_runs(view),
-            *_close_runs(view, policy),
+            *_payment_jobs(view, policy),
+            *_failed_refund_jobs(view),
+            *_order_jobs(view, policy),
+            *_parcel_jobs(view),
+            *_notification_jobs(view),
+            *_close_jobs(view, policy),
         )
     )
     if view.returns.by_number:
-        runs = runs.union(_return_label_runs(view))
+        jobs = jobs.union(_return_label_jobs(view))
     payment = view.payment
     if payment.needs_sync():
-        sync = _run(view, Step.SYNC, 0, sync_ordinal(view))
-        return frozenset([sync, *(run for run in runs if not _waits_for_sync(view, run.key))])
+        sync = _job(view, Step.SYNC, 0, sync_ordinal(view))
+        return frozenset([sync, *(job for job in jobs if not _waits_for_sync(view, job.key))])
     if _held_before_first_read(view, policy):
-        return runs | {_run(view, Step.SYNC, 0, sync_ordinal(view))}
+        return jobs | {_job(view, Step.SYNC, 0, sync_ordinal(view))}
     if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
-        return runs | {_run(view, Step.SYNC, 0, sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
-    return runs
+        return jobs | {_job(view, Step.SYNC, 0, sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
+    return jobs
 
 
 def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
@@ -91,7 +92,7 @@ def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
 
 
 def sync_ordinal(view: OrderView) -> int:
-    """Return the ordinal of the current sync run, which changes with every payment event."""
+    """Return the ordinal of the current sync job, which changes with every payment event."""
     return view.versions.get(payment_stream(view.order_id), 0)
 
 
@@ -107,24 +108,24 @@ def _waits_for_sync(view: OrderView, key: RunKey) -> bool:
     return key.step in {Step.AUTHORIZE, Step.VOID, Step.EXPIRE, Step.CLOSE, *_DISPATCH_STEPS}
 
 
-def _run(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredRun:
+def _job(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredRun:
     return DesiredRun(RunKey(view.order_id, step, part, ordinal), due)
 
 
-def _payment_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
     """Yield the one payment operation that is pending or may start."""
     order, payment = view.order, view.payment
     if payment.open:
         part = fulfillment_number(payment.open.fulfillment_id)
-        yield _run(view, Step(payment.open.operation), part, payment.open.ordinal)
+        yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
     for number in to_capture(view):
         if defers_capture(view):
             due = payment.last_call(policy.authorization_margin)
-            yield _run(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
+            yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
         else:
             ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1
-            yield _run(view, Step.CAPTURE, number, ordinal)
+            yield _job(view, Step.CAPTURE, number, ordinal)
         return
     if (refund := _next_refund(view)) is not None:
         yield refund
@@ -133,11 +134,11 @@ def _payment_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
         if done or (payment.lapsed and not handing_over):
-            yield _run(view, Step.VOID, 0, payment.voids + 1)
+            yield _job(view, Step.VOID, 0, payment.voids + 1)
     elif done and _has_money_to_return(view):
         # Approving a refund sends no void, so it gets its own ordinal.
         part, ordinal = (REFUND_APPROVAL, len(payment.refunds)) if any(refunds_due(view)) else (0, payment.voids)
-        yield _run(view, Step.VOID, part, ordinal + 1)
+        yield _job(view, Step.VOID, part, ordinal + 1)
 
 
 def _has_money_to_return(view: OrderView) -> bool:
@@ -175,22 +176,22 @@ def defers_capture(view: OrderView) -> bool:
 
 
 def _next_refund(view: OrderView) -> DesiredRun | None:
-    """Return the run for the next unpaid refund share, skipping dead-lettered ones."""
+    """Return the job for the next unpaid refund share, skipping dead-lettered ones."""
     for refund in view.payment.refunds.values():
         for parcel, share in refund.shares.items():
             local_key = (Step.REFUND, fulfillment_number(parcel), share.ordinal)
             if share.is_unsent() and local_key not in view.process.failed:
-                return _run(view, *local_key)
+                return _job(view, *local_key)
     return None
 
 
-def _failed_refund_runs(view: OrderView) -> Iterator[DesiredRun]:
-    """Yield the dead-lettered refund runs. They stay scheduled, regardless of other payments, until resolved."""
+def _failed_refund_jobs(view: OrderView) -> Iterator[DesiredRun]:
+    """Yield the dead-lettered refund jobs. They stay scheduled, regardless of other payments, until resolved."""
     for refund in view.payment.refunds.values():
         for parcel, share in refund.shares.items():
             local_key = (Step.REFUND, fulfillment_number(parcel), share.ordinal)
             if share.is_unsent() and local_key in view.process.failed:
-                yield _run(view, *local_key)
+                yield _job(view, *local_key)
 
 
 def _has_unpaid_parcel(view: OrderView) -> bool:
@@ -202,30 +203,30 @@ def _has_unpaid_parcel(view: OrderView) -> bool:
     return False
 
 
-def _order_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
-    """Yield the order-level runs: the cancellation, the hold timers, or the steps up to allocation."""
+def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+    """Yield the order-level jobs: the cancellation, the hold timers, or the steps up to allocation."""
     order, payment = view.order, view.payment
     if order.closed:
         return
     if order.cancelling:
         if payment.open is None and not any(f.open or _must_cancel_pick(view, f) for f in view.fulfillments.values()):
-            yield _run(view, Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1)
+            yield _job(view, Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1)
     elif order.holds:
-        yield from _hold_runs(view)
+        yield from _hold_jobs(view)
     elif ended_unseen(view, policy):
-        yield _run(view, Step.AUTHORIZE)
+        yield _job(view, Step.AUTHORIZE)
     else:
-        yield from _planning_runs(view, policy)
+        yield from _planning_jobs(view, policy)
 
 
-def _hold_runs(view: OrderView) -> Iterator[DesiredRun]:
-    """Yield the hold timers, and an allocation run that pauses the order's backorders."""
+def _hold_jobs(view: OrderView) -> Iterator[DesiredRun]:
+    """Yield the hold timers, and an allocation job that pauses the order's backorders."""
     order = view.order
     for hold in order.holds.values():
         if hold.until is not None:
-            yield _run(view, Step.EXPIRE, 0, hold.ordinal, hold.until)
+            yield _job(view, Step.EXPIRE, 0, hold.ordinal, hold.until)
     if order.waits():
-        yield _run(view, Step.ALLOCATE, 0, order.plans + 1)
+        yield _job(view, Step.ALLOCATE, 0, order.plans + 1)
 
 
 def _has_unshipped_parcel(view: OrderView) -> bool:
@@ -235,30 +236,30 @@ def _has_unshipped_parcel(view: OrderView) -> bool:
 def _needs_reauthorization(view: OrderView) -> bool:
     """Return whether the authorization has lapsed while parcels, shipped or not, are still unpaid."""
     if view.payment.lapsed and not view.order.plans:
-        return bool(view.order.to_plan())  # the first plan delivers the digital lines
+        return bool(view.order.to_plan())  # the first allocation delivers the digital lines
     return view.payment.lapsed and any(
         not parcel.stood_down and not view.payment.is_paid(fulfillment_id(view.order_id, number))
         for number, parcel in view.fulfillments.items()
     )
 
 
-def _planning_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
     """Yield the next of risk assessment, authorization and allocation. Backorders are rechecked periodically."""
     order, payment = view.order, view.payment
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view)):
-        yield _run(view, Step.RISK, 0, order.address + 1)
+        yield _job(view, Step.RISK, 0, order.address + 1)
     elif _needs_reauthorization(view):
         if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
-            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
+            yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
     elif not order.to_plan():
         return
     elif payment.authorized is None:
         if payment.open is None:
-            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
+            yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
     elif order.planned_at is None or (order.unplanned() and not order.backorders):
-        yield _run(view, Step.ALLOCATE, 0, order.plans + 1, release_date(view))
+        yield _job(view, Step.ALLOCATE, 0, order.plans + 1, release_date(view))
     else:
-        yield _run(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
+        yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
 
 
 def ended_unseen(view: OrderView, policy: Policy) -> bool:
@@ -289,26 +290,26 @@ def release_date(view: OrderView) -> datetime | None:
     return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
 
 
-def _parcel_runs(view: OrderView) -> Iterator[DesiredRun]:  # noqa: C901 - one branch per parcel state
-    """Yield the next runs for each fulfillment."""
+def _parcel_jobs(view: OrderView) -> Iterator[DesiredRun]:  # noqa: C901 - one branch per parcel state
+    """Yield the next jobs for each fulfillment."""
     order = view.order
     unknown = view.payment.open is not None and view.payment.open.unknown
     blocked = bool(order.holds or order.cancelling or order.risk is None or unknown or _needs_reauthorization(view))
     for number, parcel in view.fulfillments.items():
         if parcel.voidable and (ordinal := label_check_ordinal(parcel)):
-            yield _run(view, Step.DELIVER, number, ordinal)
+            yield _job(view, Step.DELIVER, number, ordinal)
         if parcel.open:
-            yield _run(view, Step(parcel.open), number, parcel.open_ordinal())
+            yield _job(view, Step(parcel.open), number, parcel.open_ordinal())
             if parcel.under_way():
-                yield _run(view, Step.DELIVER, number)
+                yield _job(view, Step.DELIVER, number)
         elif parcel.stood_down or parcel.handed_over:
-            yield from _follow_up_runs(view, number, parcel)
+            yield from _follow_up_jobs(view, number, parcel)
         elif parcel.picking:
-            yield _picking_run(view, number, parcel)
+            yield _picking_job(view, number, parcel)
         elif not blocked:
-            run = _dispatch_run(view, number, parcel)
-            if run.key.step not in _DISPATCH_STEPS or not (view.payment.one_capture and awaits_capture(view)):
-                yield run
+            job = _dispatch_job(view, number, parcel)
+            if job.key.step not in _DISPATCH_STEPS or not (view.payment.one_capture and awaits_capture(view)):
+                yield job
 
 
 _DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
@@ -334,29 +335,29 @@ def awaits_capture(view: OrderView) -> bool:
     )
 
 
-def _dispatch_run(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
-    """Return the next run for an unshipped parcel: get a label for the current address, then hand over or pick."""
+def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
+    """Return the next job for an unshipped parcel: get a label for the current address, then hand over or pick."""
     if parcel.is_pickup():
-        return _run(view, Step.PICK, number, parcel.picks + 1)
+        return _job(view, Step.PICK, number, parcel.picks + 1)
     if not parcel.tracking:
-        return _run(view, Step.LABEL, number, parcel.labels + 1)
+        return _job(view, Step.LABEL, number, parcel.labels + 1)
     if parcel.address != view.order.address or parcel.voided:
-        return _run(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
+        return _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.created is None or parcel.created.sender == "carrier":
-        return _run(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
-    return _run(view, Step.PICK, number, parcel.picks + 1)
+        return _job(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
+    return _job(view, Step.PICK, number, parcel.picks + 1)
 
 
-def _picking_run(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
-    """Return the next run for a parcel that is being picked.
+def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
+    """Return the next job for a parcel that is being picked.
 
-    A warehouse service is polled immediately. With manual picking, the run only checks that the authorization stays
+    A warehouse service is polled immediately. With manual picking, the job only checks that the authorization stays
     valid.
     """
     if _must_cancel_pick(view, parcel):
-        return _run(view, Step.STAND_DOWN, number, parcel.stand_downs + 1)
+        return _job(view, Step.STAND_DOWN, number, parcel.stand_downs + 1)
     due = None if parcel.pick or parcel.picking_since is None else parcel.picking_since + LIST_RECHECK
-    return _run(view, Step.SHIP, number, parcel.picks, due)
+    return _job(view, Step.SHIP, number, parcel.picks, due)
 
 
 def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
@@ -374,22 +375,22 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
     )
 
 
-def _follow_up_runs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredRun]:
+def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredRun]:
     """Yield the label refund and delivery tracking for a shipped or cancelled parcel."""
     if parcel.useless_label():
-        yield _run(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
+        yield _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.under_way():
-        yield _run(view, Step.DELIVER, number)
+        yield _job(view, Step.DELIVER, number)
 
 
-def _return_label_runs(view: OrderView) -> Iterator[DesiredRun]:
+def _return_label_jobs(view: OrderView) -> Iterator[DesiredRun]:
     for number, item in view.returns.by_number.items():
         if ordinal := item.label_call():
-            yield _run(view, Step.RETURN_LABEL, number, ordinal)
+            yield _job(view, Step.RETURN_LABEL, number, ordinal)
 
 
-def _notification_runs(view: OrderView) -> Iterator[DesiredRun]:
-    """Yield a run for each customer email that is still to be sent."""
+def _notification_jobs(view: OrderView) -> Iterator[DesiredRun]:
+    """Yield a job for each customer email that is still to be sent."""
     parcels = view.fulfillments.items()
     emails = [(number, Template.SHIPPED) for number, parcel in parcels if parcel.handed_over and parcel.tracking]
     emails += [(n, Template.READY_FOR_PICKUP) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
@@ -406,7 +407,7 @@ def _notification_runs(view: OrderView) -> Iterator[DesiredRun]:
     for part, template in emails:
         key = (Step.NOTIFY, part, template)
         if key not in view.process.done and key not in view.process.failed:
-            yield _run(view, Step.NOTIFY, part, template)
+            yield _job(view, Step.NOTIFY, part, template)
 
 
 def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:
@@ -416,8 +417,8 @@ def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Itera
         yield 0, Template.DELAYED
 
 
-def _close_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
-    """Yield the close run once no unit is open or in transit and no capture, void or label refund is due."""
+def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+    """Yield the close job once no unit is open or in transit and no capture, void or label refund is due."""
     order, payment = view.order, view.payment
     if order.closed or order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy):
         return
@@ -431,4 +432,4 @@ def _close_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
         and not _has_unpaid_parcel(view)
         and not any(f.useless_label() for f in view.fulfillments.values())
     ):
-        yield _run(view, Step.CLOSE)
+        yield _job(view, Step.CLOSE)

@@ -180,7 +180,9 @@ def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresShop, 
     shop.store.sql(
         "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-o2', 2, 'New', 1, '{}', '{}')"
     )
-    why = "the dead letter's order cannot be read: event type 'New' (schema 1) is unknown to this version of Orderwright"
+    why = (
+        "the dead letter's order cannot be read: event type 'New' (schema 1) is unknown to this version of Orderwright"
+    )
     assert {item.letter: item.would_run for item in manager.dry_run(list(ids.values()))} == {
         ids["o1"]: True,
         ids["o2"]: False,
