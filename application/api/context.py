@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from orderwright.application.api.order_model import TrackingUrl
 from orderwright.application.api.scopes import Scope
@@ -15,6 +16,9 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import ReadModelRouter
 from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.domain.errors import PermissionDenied
+
+if TYPE_CHECKING:
+    from orderwright.application.printing.printer import Printer
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +37,7 @@ class Backend:
     handler: Callable[[], CommandHandler]
     dead_letters: Callable[[], DeadLetterManager]
     labels: Callable[[], LabelDocuments]
+    printer: Callable[[], "Printer"]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
 

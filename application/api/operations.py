@@ -1,6 +1,6 @@
 """The table of API operations. The HTTP routes, the OpenAPI document and both `Client` transports are derived from it."""
 
-from orderwright.application.api import dead_letters, events, labels, orders, stock, submission
+from orderwright.application.api import dead_letters, events, labels, orders, printing, stock, submission
 from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.returns import get_return, list_returns
@@ -23,6 +23,8 @@ _TABLE = (
     Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, orders.get_parcel),
     Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, labels.get_parcel_label),
     Operation("GET", "/parcels", Scope.READ, orders.list_parcels),
+    Operation("GET", "/labels", Scope.PERSONAL_DATA, printing.print_labels),
+    Operation("GET", "/packing-slips", Scope.PERSONAL_DATA, printing.print_slips),
     Operation("GET", "/orders/{order_id}/returns/{number}", Scope.READ, get_return),
     Operation("GET", "/orders/{order_id}/returns/{number}/label", Scope.PERSONAL_DATA, labels.get_return_label),
     Operation("GET", "/returns", Scope.READ, list_returns),

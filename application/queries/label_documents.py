@@ -33,6 +33,8 @@ class LabelDocuments:
         outdated = parcel.address != view.order.address and not parcel.handed_over
         for applies, reason in (
             (parcel.stood_down, "it was cancelled"),
+            (view.order.cancelling and not parcel.handed_over, "the order is being cancelled"),
+            (parcel.is_pickup(), "it is a store pickup"),
             (not parcel.tracking, "none was bought yet"),
             (not parcel.followed, "its label is bought outside Orderwright"),
             (parcel.voided, "the label was voided at the provider"),

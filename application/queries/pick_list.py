@@ -60,20 +60,34 @@ class PickListQuery:
                 view = views[order_id]
                 parcel, stopped = view.fulfillments[number], view.order.holds or view.order.cancelling
                 if parcel.picking and parcel.ready_for_pickup == ready and not stopped:
-                    yield _entry(view, number, keys)
+                    yield pick_list_entry(view, number, keys)
                     limit -= 1
             after = (page[-1][2], page[-1][1])
 
-    def parcel(self, order_id: str, number: int, *, personal_data: bool = False) -> PickListEntry:
-        """Return one parcel in any state. Raises `CommandRefused` if it does not exist."""
+    def parcel(self, order_id: str, number: int) -> PickListEntry:
+        """Return one parcel in any state, without personal data. Raises `CommandRefused` if it does not exist."""
         view = view_of(order_id, order_events(self.store, order_id))
         parcel = view.fulfillments.get(number)
         if parcel is None or parcel.created is None:
             raise CommandRefused(f"order {decode_id(order_id)} has no parcel {number}")
-        return _entry(view, number, self.keys() if personal_data else REDACTED)
+        return pick_list_entry(view, number, REDACTED)
 
 
-def _entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
+def reason_not_to_ship(view: OrderView, number: int) -> str:
+    """Return why a parcel must stay in the warehouse, or an empty string."""
+    parcel = view.fulfillments[number]
+    if parcel.handed_over:
+        return ""
+    if parcel.stood_down:
+        return "the parcel was cancelled"
+    if view.order.cancelling:
+        return "the order is being cancelled"
+    if parcel.tracking and parcel.address != view.order.address:
+        return "the address has changed, so the parcel needs a new label"
+    return "the order is on hold" if view.order.holds else ""
+
+
+def pick_list_entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
     parcel, placed = view.fulfillments[number], view.order.placed
     assert placed is not None  # noqa: S101 - it has a parcel
     assert parcel.created is not None  # noqa: S101 - as above

@@ -1,9 +1,9 @@
 """Build the dependencies of the API operations, and the store of API tokens."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from threading import RLock
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from orderwright.application.api.context import Backend
 from orderwright.domain.personal import CustomerIdentity
@@ -13,6 +13,9 @@ from orderwright.infrastructure.postgres.api_tokens import ApiTokens
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempotencyKeys
 from orderwright.infrastructure.postgres.web_users import WebUsers
+
+if TYPE_CHECKING:
+    from orderwright.application.printing.printer import Printer
 
 __all__ = ["ApiTokens", "api_backend", "api_tokens"]
 
@@ -28,6 +31,14 @@ def api_backend(runtime: Runtime) -> Backend:
         lookup = keys().lookup(CustomerIdentity(customer_id=customer_id))
         return sorted(row.owner for row in storage.person_keys().of_person(lookup))
 
+    def log_data_access(actor: str, subjects: Sequence[str]) -> None:
+        WebUsers(database()).log_data_access(actor, subjects)
+
+    def printer() -> "Printer":
+        from orderwright.application.printing.printer import Printer
+
+        return Printer(runtime.queries.pick_list, storage.label_documents(), log_data_access)
+
     return Backend(
         store=storage.store(),
         models=storage.read_models(),
@@ -40,7 +51,8 @@ def api_backend(runtime: Runtime) -> Backend:
         dead_letters=_once(lock, runtime.dead_letter_manager),
         labels=_once(lock, storage.label_documents),
         idempotency_keys=lambda: PostgresIdempotencyKeys(database()),
-        log_data_access=lambda actor, subjects: WebUsers(database()).log_data_access(actor, subjects),
+        log_data_access=log_data_access,
+        printer=_once(lock, printer),
     )
 
 

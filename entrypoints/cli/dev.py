@@ -127,12 +127,16 @@ def _environment(cli: Cli) -> dict[str, str]:
 def _welcome_message(cli: Cli, url: str, processes: int) -> str:
     where = f" --data-dir {cli.flags['data_dir']}" if "data_dir" in cli.flags else ""
     outbox = "The intake forwards orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
+    warehouse = {
+        "": "Parcels ship automatically. To pick, print and ship them, set ORDERWRIGHT_WAREHOUSE_SERVICE=manual.\n",
+        "manual": "Print labels and packing slips, and ship parcels, on the dashboard's Warehouse page.\n",
+    }.get(cli.settings.warehouse_service or "", "")
     return (
         f"{outbox}{processes} processes running; external services are at {url}. In another terminal:\n"
         f"  {program()} stock receive MAIN CUP-BLUE 100 --delivery truck-1{where}\n"
         f"  {program()} submit orders.jsonl{where}\n"
         f"  {program()} orders list{where}\n"
-        "Press Ctrl-C to stop."
+        f"{warehouse}Press Ctrl-C to stop."
     )
 
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.pick_list import PickListEntry
     from orderwright.domain.values import Address
 
-app = group("parcels", "List parcels to pick, and report shipments.")
+app = group("parcels", "List parcels to pick, print labels and packing slips, and report shipments.")
 
 Number = Annotated[int | None, typer.Option("--parcel", help="parcel number; required if the order has several")]
 COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due"]

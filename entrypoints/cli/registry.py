@@ -21,6 +21,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     orders,
     outgoing_webhooks,
     parcel_claims,
+    parcel_printing,
     parcels,
     payments,
     process_commands,

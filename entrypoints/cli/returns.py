@@ -14,8 +14,10 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId
+from orderwright.entrypoints.cli.parcel_printing import write_document
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
 
 if TYPE_CHECKING:
@@ -140,14 +142,14 @@ def save_label(
     *,
     order_id: OrderId,
     number: Number,
-    path: Annotated[Path, typer.Option("--output", help="the file to write", dir_okay=False)],
+    path: Annotated[Path | None, typer.Option("--file", "--output", help="the file to write", dir_okay=False)] = None,
 ) -> None:
-    """Save a return's label to a file. It contains the customer's address."""
+    """Save a return's label as a printable file. It contains the customer's address."""
+    from orderwright.entrypoints.bootstrap.api import api_backend
+
     with cli.runtime() as runtime:
-        document = runtime.queries.label_documents.of_return(checked_id(order_id), number)
-    path.touch(mode=0o600)
-    path.write_bytes(document.content)
-    cli.echo(f"wrote {path} ({document.media_type})")
+        file = api_backend(runtime).printer().return_label(checked_id(order_id), number, actor=current_actor())
+    write_document(cli, file.content(), file.media_type, path, default_name="return-label")
 
 
 @command(app, "receive")

@@ -8,7 +8,7 @@ from datetime import datetime
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
-from orderwright.application.api import events, orders, returns, stock, submission
+from orderwright.application.api import events, orders, printing, returns, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
 from orderwright.application.api.models import Order, Page, Stock
@@ -19,6 +19,7 @@ from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.printing.batch import PrintBatch
 from orderwright.application.queries.returns import ReturnEntry
 from orderwright.application.submission import Refusal
 from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
@@ -229,6 +230,50 @@ class Client:
             The available units, in total and by warehouse. An unknown SKU has none.
         """
         return self._call(stock.get_stock, sku=sku)
+
+    def print_labels(
+        self, *order_ids: str, parcels: Iterable[str] = (), pick_list: bool = False, warehouse: str | None = None
+    ) -> PrintBatch:
+        """Get one file with the shipping labels of up to 200 parcels. The access is logged.
+
+        Args:
+            *order_ids: Select each order's unshipped parcels, or all its parcels if none is left to ship.
+            parcels: Select single parcels, such as `WEB-2001/2`.
+            pick_list: Select the oldest parcels on the pick list instead.
+            warehouse: Restrict the pick list to one warehouse.
+
+        Returns:
+            The file. Check `skipped` for the parcels that it does not contain.
+        """
+        return self._call(
+            printing.print_labels,
+            order_id=list(order_ids),
+            parcel=list(parcels),
+            pick_list=pick_list,
+            warehouse=warehouse,
+        )
+
+    def print_slips(
+        self, *order_ids: str, parcels: Iterable[str] = (), pick_list: bool = False, warehouse: str | None = None
+    ) -> PrintBatch:
+        """Get one HTML file with the packing slips of up to 200 parcels. The access is logged.
+
+        Args:
+            *order_ids: Select each order's unshipped parcels, or all its parcels if none is left to ship.
+            parcels: Select single parcels, such as `WEB-2001/2`.
+            pick_list: Select the oldest parcels on the pick list instead.
+            warehouse: Restrict the pick list to one warehouse.
+
+        Returns:
+            The file. Check `skipped` for the parcels that it does not contain.
+        """
+        return self._call(
+            printing.print_slips,
+            order_id=list(order_ids),
+            parcel=list(parcels),
+            pick_list=pick_list,
+            warehouse=warehouse,
+        )
 
     def wait_for(
         self, order_id: str, until: str | Callable[[Order], object] = "closed", *, timeout: float | None = None

@@ -11,6 +11,7 @@ from orderwright.application.api.models import (
     Stock,
     StockLevel,
 )
+from orderwright.application.printing.batch import PrintBatch, SkippedParcel
 from orderwright.application.queries.returns import ReturnEntry, ReturnLine
 
 __all__ = [
@@ -21,8 +22,10 @@ __all__ = [
     "OrderLine",
     "Page",
     "Parcel",
+    "PrintBatch",
     "ReturnEntry",
     "ReturnLine",
+    "SkippedParcel",
     "Stock",
     "StockLevel",
 ]

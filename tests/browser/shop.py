@@ -77,7 +77,7 @@ class Shop:
 def open_shop(directory: Path, database: str) -> Iterator[Shop]:
     """Start an installation with TEA, MUG and JUG in stock."""
     program = Program(directory, {"DATABASE_URL": database, **SETTINGS})
-    simulator = Simulator(directory, drop_offs=True)
+    simulator = Simulator(directory, drop_offs=True, sample_labels=True)
     with ExitStack() as stack:
         stack.callback(simulator.kill)
         web = stack.enter_context(program.running("web", "--serve", "dashboard", "--port", "0"))

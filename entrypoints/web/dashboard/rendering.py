@@ -1,6 +1,5 @@
 """Jinja environment and static files. Output is HTML-escaped, and control characters are made visible."""
 
-import re
 from contextlib import suppress
 from datetime import datetime, tzinfo
 from functools import cache, partial
@@ -10,22 +9,12 @@ from typing import Any
 from uuid import uuid4
 
 import orjson
-from jinja2 import Environment, PackageLoader, StrictUndefined
+from jinja2 import Environment
 from markupsafe import Markup
 
 from orderwright.application.queries.labels import format_money
+from orderwright.application.support.html_templates import html_environment
 from orderwright.entrypoints.web.dashboard import labels
-
-_CONTROL_CHARACTERS = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]")
-
-
-def _finalize(value: object) -> object:
-    """Render None as "", and control and bidirectional characters as escapes so that they cannot disguise text."""
-    if value is None:
-        return ""
-    if isinstance(value, str) and not isinstance(value, Markup):
-        return _CONTROL_CHARACTERS.sub(lambda match: f"\\u{ord(match[0]):04x}", value)
-    return value
 
 
 def time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = False) -> Markup:
@@ -59,14 +48,7 @@ def version(name: str) -> str:
 @cache
 def environment(zone: tzinfo) -> Environment:
     """Return the shared Jinja environment."""
-    env = Environment(
-        loader=PackageLoader(__package__),
-        autoescape=True,
-        undefined=StrictUndefined,
-        finalize=_finalize,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
+    env = html_environment(__package__)
     env.filters |= {
         "timestamp": partial(time_element, zone),
         "duration": labels.format_duration,

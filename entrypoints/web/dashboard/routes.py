@@ -17,6 +17,7 @@ from orderwright.entrypoints.web.dashboard import (
     outgoing_webhooks,
     parcel_details,
     pipeline,
+    printing,
     reports,
     return_actions,
     return_pages,
@@ -73,8 +74,12 @@ ROUTES = (
     *_action("/address/<key:order_id>", "address", order_actions.address, order_detail.action_form),
     *_action("/parcel/<int:number>/<key:order_id>", "parcel", order_actions.parcel, order_detail.action_form),
     Route("/warehouse", "warehouse", LOOK, warehouse.index),
-    Route("/slips", "slips", OPERATE, warehouse.slips),
-    Route("/slip/<int:number>/<key:order_id>", "slip", OPERATE, warehouse.slip),
+    Route("/slips", "slips", OPERATE, partial(printing.batch, "slips")),
+    Route("/slip/<int:number>/<key:order_id>", "slip", OPERATE, partial(printing.single, "slips")),
+    Route("/labels", "labels", OPERATE, partial(printing.batch, "labels")),
+    Route("/label/<int:number>/<key:order_id>", "label", OPERATE, partial(printing.single, "labels")),
+    Route("/return-label/<int:number>/<key:order_id>", "return_label", OPERATE, printing.return_label),
+    Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", LOOK, warehouse.show_parcel),
     *_action(
         "/label-details/<int:number>/<key:order_id>", "label_details", parcel_details.submit, warehouse.report_form
     ),

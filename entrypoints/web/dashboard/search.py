@@ -3,6 +3,7 @@
 from contextlib import suppress
 
 from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.queries.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.forms import parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Redirect, RequestContext
@@ -14,10 +15,12 @@ MAX_EMAIL_LENGTH = 320
 
 
 def search(context: RequestContext) -> Redirect:
-    """Try the text as an order ID, a SKU, an order ID prefix and an email address, in that order."""
+    """Try the text as a slip's barcode, an order ID, a SKU, an order ID prefix and an email address, in that order."""
     text = context.request.form.get("search", "").strip()
     if not text:
         return Redirect("", "orders")
+    if parcel := find_parcel(context.services.runtime.queries.pick_list.store, text):
+        return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
     for spelling in dict.fromkeys((text, text.upper(), text.removeprefix("#"))):
         with suppress(CommandRefused):  # not a valid ID
             if found := _by_id(context, spelling):

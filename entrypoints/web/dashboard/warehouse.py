@@ -1,17 +1,19 @@
-"""Dashboard views for warehouse staff: list parcels to pick, print packing slips, report shipments and shortages."""
+"""Dashboard views for warehouse staff: list parcels to pick, show a parcel, report shipments and shortages."""
 
 from collections import Counter
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from orderwright.application.commands.parcels import MarkCollected, MarkReadyForPickup, ReportShortPick, ShipParcel
 from orderwright.application.commands.result import Status
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.queries.event_view import REDACTED
+from orderwright.application.queries.order_detail import order_events
+from orderwright.application.queries.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.steps.picking import require_parcel
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.forms import idempotency_key, lines, parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
-
-if TYPE_CHECKING:
-    from orderwright.application.queries.pick_list import PickListEntry
 
 PAGE_SIZE = 50
 MAX_READY = 500
@@ -37,18 +39,16 @@ def index(context: RequestContext) -> Page:
     return Page("warehouse.html", data)
 
 
-def slips(context: RequestContext) -> Page:
-    """Show a packing slip for each listed parcel, and log the access to personal data."""
-    pick_list = context.services.runtime.queries.pick_list
-    parcels = list(pick_list.waiting(warehouse=context.query_param("warehouse"), limit=PAGE_SIZE, personal_data=True))
-    return _slips(context, parcels)
-
-
-def slip(context: RequestContext, number: int, order_id: str) -> Page:
-    """Show the packing slip of one parcel."""
-    return _slips(
-        context, [context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number, personal_data=True)]
-    )
+def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
+    """Show a parcel and its next action. Scanning a packing slip opens this page."""
+    stored_id = parse_id(order_id)
+    view = view_of(stored_id, order_events(context.services.runtime.queries.pick_list.store, stored_id))
+    data = {
+        "state": require_parcel(view, number),
+        "parcel": _row(pick_list_entry(view, number, REDACTED)),
+        "warning": reason_not_to_ship(view, number),
+    }
+    return Page("parcel.html", data)
 
 
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
@@ -107,14 +107,7 @@ def _repeats_another_form(context: RequestContext, command: ReportShortPick) -> 
     return is_duplicate("") and not is_duplicate(idempotency_key(context.request))
 
 
-def _slips(context: RequestContext, parcels: "list[PickListEntry]") -> Page:
-    context.services.users.log_data_access(
-        context.user.actor, [f"slip of order {parcel.order_id}" for parcel in parcels]
-    )
-    return Page("packing_slips.html", {"parcels": [_row(parcel) for parcel in parcels]})
-
-
-def _row(parcel: "PickListEntry") -> dict[str, Any]:
+def _row(parcel: PickListEntry) -> dict[str, Any]:
     names = ("number", "sku", "name", "quantity")
     return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
 

@@ -71,6 +71,14 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
   document.querySelector(".search input")?.focus();
 });
+document.addEventListener("keydown", (event) => {
+  // A barcode scanner types digits and Enter. Outside a text field, send them to the search box.
+  if (!/^[0-9]$/.test(event.key) || event.ctrlKey || event.metaKey || event.altKey) return;
+  const search = document.querySelector(".search input");
+  if (!search || event.target.closest("input:not([type=checkbox], [type=radio]), select, textarea")) return;
+  search.value = "";
+  search.focus();
+});
 document.addEventListener("click", (event) => {
   // The second half of a double click must not submit again, or confirm a page that has only just appeared.
   if (event.detail > 1 && event.target.closest("form button")) event.preventDefault();

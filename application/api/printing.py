@@ -1,0 +1,31 @@
+"""API operations that print batches. They use GET, because the stored result of a POST would contain addresses."""
+
+from orderwright.application.api.context import Context
+from orderwright.application.api.operation import Id
+from orderwright.application.printing.batch import PrintBatch, Selection
+
+
+def print_labels(
+    context: Context,
+    *,
+    order_id: tuple[Id, ...] = (),
+    parcel: tuple[str, ...] = (),
+    pick_list: bool = False,
+    warehouse: Id | None = None,
+) -> PrintBatch:
+    """Get one file with the shipping labels of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
+    selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
+    return context.backend.printer().labels(selection, actor=context.actor)
+
+
+def print_slips(
+    context: Context,
+    *,
+    order_id: tuple[Id, ...] = (),
+    parcel: tuple[str, ...] = (),
+    pick_list: bool = False,
+    warehouse: Id | None = None,
+) -> PrintBatch:
+    """Get one HTML file with the packing slips of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
+    selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
+    return context.backend.printer().slips(selection, actor=context.actor)

@@ -1,0 +1,1 @@
+"""Build printable files of shipping labels and packing slips."""

@@ -1,0 +1,65 @@
+"""The request and the result of printing a batch of parcels."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import validate_id
+
+MAX_BATCH = 200
+FILE_SUFFIXES = {"application/pdf": ".pdf", "application/zpl": ".zpl", "text/html": ".html"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Selection:
+    """What to print: `orders` and `parcels` (each as `ORDER/NUMBER`), or the first `limit` parcels of the pick list."""
+
+    orders: Sequence[str] = ()
+    parcels: Sequence[str] = ()
+    pick_list: bool = False
+    warehouse: str | None = None
+    limit: int = MAX_BATCH
+
+    def __post_init__(self) -> None:
+        count = len(self.orders) + len(self.parcels)
+        if self.pick_list == bool(count):
+            raise CommandRefused("either name the orders or parcels to print, or choose the pick list")
+        if self.warehouse and not self.pick_list:
+            raise CommandRefused("applies only to the pick list", field="warehouse")
+        check_batch_size(count)
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedParcel:
+    """A parcel that is not in the file. `number` is None if the order does not exist or has no parcels."""
+
+    order_id: str
+    number: int | None
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PrintBatch:
+    """One printable file. `content` is empty if nothing could be printed.
+
+    `parcels` lists the file's parcels in page order, as `ORDER/NUMBER`. `has_more` means that the pick list continues.
+    """
+
+    content: bytes = field(repr=False)
+    media_type: str
+    parcels: tuple[str, ...]
+    skipped: tuple[SkippedParcel, ...]
+    has_more: bool
+
+
+def check_batch_size(count: int) -> None:
+    if count > MAX_BATCH:
+        raise CommandRefused(f"a batch is limited to {MAX_BATCH} parcels, but {count} were selected; split the batch")
+
+
+def parse_parcel(text: str) -> tuple[str, int]:
+    """Split `ORDER/NUMBER` at its last slash."""
+    if not (match := re.fullmatch(r"(.+)/([0-9]{1,9})", text)):
+        raise CommandRefused("must be an order ID, a slash and a parcel number, such as WEB-2001/1", field="parcel")
+    return validate_id(match[1], "parcel"), int(match[2])

@@ -1,0 +1,49 @@
+"""Render packing slips and SVG labels as self-contained HTML files. Browsers have fonts for every customer's script."""
+
+from base64 import b64encode
+from collections.abc import Sequence
+from hashlib import sha256
+from typing import NamedTuple
+
+import zxingcpp
+
+from orderwright.application.queries.pick_list import PickListEntry
+from orderwright.application.support.html_templates import html_environment
+
+HTML = "text/html"
+
+_SCRIPT = 'const button = document.querySelector("button"); button.hidden = false; button.onclick = () => print();'
+CONTENT_SECURITY_POLICY = (
+    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'; "
+    f"script-src 'sha256-{b64encode(sha256(_SCRIPT.encode()).digest()).decode()}'"
+)
+
+
+class Slip(NamedTuple):
+    """The contents of a packing slip. `warning` says why the parcel must not ship, or is empty."""
+
+    parcel: PickListEntry
+    barcode: str
+    warning: str
+
+
+def render_slips(slips: Sequence[Slip]) -> bytes:
+    return _TEMPLATES.get_template("packing_slips.html").render(slips=slips).encode()
+
+
+def render_svg_labels(labels: Sequence[bytes]) -> bytes:
+    """Embed each label as an image, so that the browser runs no scripts from the carrier."""
+    return _TEMPLATES.get_template("svg_labels.html").render(labels=labels).encode()
+
+
+def _svg_url(svg: bytes) -> str:
+    return f"data:image/svg+xml;base64,{b64encode(svg).decode()}"
+
+
+def _code128(text: str) -> bytes:
+    return zxingcpp.write_barcode_to_svg(zxingcpp.create_barcode(text, zxingcpp.BarcodeFormat.Code128)).encode()
+
+
+_TEMPLATES = html_environment(__package__)
+_TEMPLATES.filters |= {"svg_url": _svg_url, "code128": _code128}
+_TEMPLATES.globals |= {"script": _SCRIPT, "policy": CONTENT_SECURITY_POLICY}

@@ -1,0 +1,136 @@
+"""Select parcels, build one file of their labels or packing slips, and log the access to personal data."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import NamedTuple
+
+from orderwright.application.commands.command import check_warehouse
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.printing.batch import PrintBatch, Selection, SkippedParcel, check_batch_size, parse_parcel
+from orderwright.application.printing.html_documents import HTML, Slip, render_slips
+from orderwright.application.printing.label_file import LabelFile
+from orderwright.application.queries.label_documents import LabelDocuments
+from orderwright.application.queries.order_detail import order_events
+from orderwright.application.queries.parcel_barcodes import barcode_number
+from orderwright.application.queries.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id, validate_id
+from orderwright.domain.process.order_view import OrderView, fulfillment_stream
+from orderwright.domain.process.steps.picking import require_parcel
+
+
+class _Parcel(NamedTuple):
+    order_id: str
+    number: int
+    view: OrderView
+    events: Sequence[RecordedEvent]
+
+
+@dataclass(frozen=True, slots=True)
+class Printer:
+    """Builds printable files for all entry points. The caller checks that `actor` may read personal data.
+
+    With `all_or_nothing`, a batch with skipped parcels has no content, so that the user can review them first.
+    """
+
+    pick_list: PickListQuery
+    documents: LabelDocuments
+    log_data_access: Callable[[str, Sequence[str]], None]
+
+    def labels(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
+        """Return the current labels of the selected parcels."""
+        selected, skipped, has_more = self._select(selection)
+        file, included, content = LabelFile(), [], b""
+        for parcel in selected:
+            try:
+                self._add_label(file, parcel)
+                included.append(parcel)
+            except CommandRefused as error:
+                skipped.append(SkippedParcel(parcel.order_id, parcel.number, str(error)))
+        if included and not (skipped and all_or_nothing):
+            self.log_data_access(actor, [f"label of parcel {p.number} of order {p.order_id}" for p in included])
+            content = file.content()
+        return PrintBatch(
+            content=content,
+            media_type=file.media_type,
+            parcels=_names(included),
+            skipped=tuple(skipped),
+            has_more=has_more,
+        )
+
+    def slips(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
+        """Return the packing slips of the selected parcels."""
+        selected, skipped, has_more = self._select(selection)
+        content = b""
+        if selected and not (skipped and all_or_nothing):
+            self.log_data_access(actor, [f"slip of order {parcel.order_id}" for parcel in selected])
+            content = render_slips([self._slip(parcel) for parcel in selected])
+        return PrintBatch(
+            content=content, media_type=HTML, parcels=_names(selected), skipped=tuple(skipped), has_more=has_more
+        )
+
+    def return_label(self, order_id: str, number: int, *, actor: str) -> LabelFile:
+        """Return the label of a return. Raises `CommandRefused` if it has none."""
+        file = LabelFile()
+        file.add(self.documents.of_return(validate_id(order_id, "order_id"), number))
+        self.log_data_access(actor, [f"label of return {number} of order {order_id}"])
+        return file
+
+    def _add_label(self, file: LabelFile, parcel: _Parcel) -> None:
+        label = self.documents.of_parcel(parcel.order_id, parcel.number)
+        if reason := reason_not_to_ship(parcel.view, parcel.number):
+            raise CommandRefused(reason)
+        file.add(label)
+
+    def _slip(self, parcel: _Parcel) -> Slip:
+        stream = fulfillment_stream(parcel.view.order_id, parcel.number)
+        return Slip(
+            pick_list_entry(parcel.view, parcel.number, self.documents.key_store),
+            barcode_number(next(event for event in parcel.events if event.stream == stream)),
+            reason_not_to_ship(parcel.view, parcel.number),
+        )
+
+    def _select(self, selection: Selection) -> tuple[list[_Parcel], list[SkippedParcel], bool]:
+        """Return each selected parcel once, those that do not exist, and whether the pick list continues."""
+
+        @cache
+        def load(order_id: str) -> tuple[OrderView, Sequence[RecordedEvent]]:
+            events = order_events(self.documents.store, encode_id(order_id))
+            return view_of(encode_id(order_id), events), events
+
+        requested: list[tuple[str, int | None]] = [(validate_id(text, "order_id"), None) for text in selection.orders]
+        requested += map(parse_parcel, selection.parcels)
+        has_more = False
+        if selection.warehouse:
+            check_warehouse(selection.warehouse)
+        if selection.pick_list:
+            waiting = list(self.pick_list.waiting(warehouse=selection.warehouse, limit=selection.limit + 1))
+            requested += [(entry.order_id, entry.parcel) for entry in waiting[: selection.limit]]
+            has_more = len(waiting) > selection.limit
+        found, skipped = {}, []
+        for order_id, requested_number in dict.fromkeys(requested):
+            try:
+                view, events = load(order_id)
+                for number in _current_parcels(view) if requested_number is None else [requested_number]:
+                    require_parcel(view, number)
+                    found[order_id, number] = _Parcel(order_id, number, view, events)
+            except CommandRefused as error:
+                skipped.append(SkippedParcel(order_id, requested_number, str(error).removeprefix("parcel: ")))
+        check_batch_size(len(found))
+        return list(found.values()), skipped, has_more
+
+
+def _current_parcels(view: OrderView) -> list[int]:
+    """Return the parcels that have yet to ship, so that a used label is not printed beside them. If none, return all."""
+    parcels = {
+        number: parcel for number, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse
+    }
+    if not parcels:
+        raise CommandRefused("the order has no parcels")
+    return [number for number, parcel in parcels.items() if not (parcel.handed_over or parcel.stood_down)] or [*parcels]
+
+
+def _names(parcels: Sequence[_Parcel]) -> tuple[str, ...]:
+    return tuple(f"{parcel.order_id}/{parcel.number}" for parcel in parcels)

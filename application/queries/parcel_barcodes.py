@@ -1,0 +1,29 @@
+"""The number in a packing slip's barcode, and the lookup of a scanned number.
+
+An order ID can be too long for a barcode, and keyboard-style scanners mistype symbols and accents. The barcode therefore
+holds only digits: the position of the parcel's first event, then a checksum of its stream name. The checksum rejects
+typing errors, other barcodes, and positions that were reused after a database restore. Printed slips depend on this
+format, so it must not change.
+"""
+
+import re
+from zlib import crc32
+
+from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.order_view import fulfillment_number, order_id_of
+
+
+def barcode_number(first_event: RecordedEvent) -> str:
+    """Return the barcode number of the parcel whose stream starts with this event."""
+    return f"{first_event.position:010}{crc32(first_event.stream.encode()) % 10**6:06}"
+
+
+def find_parcel(store: EventReader, scanned: str) -> tuple[str, int] | None:
+    """Return the shop's order ID and the parcel number, or None if the text is not a parcel's barcode."""
+    if match := re.fullmatch(r"([0-9]{10,18})[0-9]{6}", scanned):
+        position = int(match[1])
+        for event in store.read_all(after=position - 1, up_to=position, limit=1, category="fulfillment"):
+            if barcode_number(event) == scanned and (order_id := order_id_of(event.stream)):
+                return decode_id(order_id), fulfillment_number(event.stream)
+    return None

@@ -1,0 +1,81 @@
+"""`orderwright parcels labels` and `parcels slips`: save shipping labels or packing slips as one printable file."""
+
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.parcels import app
+
+if TYPE_CHECKING:
+    from orderwright.application.printing.batch import PrintBatch
+
+Orders = Annotated[list[str] | None, typer.Argument(help="order IDs (default: the pick list)", metavar="[ORDER]...")]
+Parcels = Annotated[
+    list[str] | None, typer.Option(help="a parcel as ORDER/NUMBER, or its number if one order is given")
+]
+Warehouse = Annotated[str | None, typer.Option(help="print only this warehouse's pick list")]
+File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
+
+
+@command(app, "labels")
+def labels(
+    cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
+) -> int:
+    """Save shipping labels as one printable file, and name the parcels that have none."""
+    return _save(cli, "labels", _build(cli, "labels", orders or [], parcel or [], warehouse), file)
+
+
+@command(app, "slips")
+def slips(
+    cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
+) -> int:
+    """Save packing slips as one printable HTML file."""
+    return _save(cli, "slips", _build(cli, "slips", orders or [], parcel or [], warehouse), file)
+
+
+def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str) -> None:
+    """Write a printable file. A new file is readable only by its owner, because it contains addresses."""
+    from orderwright.application.printing.batch import FILE_SUFFIXES
+    from orderwright.domain.errors import CommandRefused
+
+    suffix = FILE_SUFFIXES[media_type]
+    file = file or Path(default_name + suffix)
+    if file.suffix.lower() in {*FILE_SUFFIXES.values(), ".png", ".svg"} - {suffix}:
+        raise CommandRefused(f"the file's type is {media_type}; use --file {file.with_suffix(suffix)}")
+    if str(file) == "-":
+        sys.stdout.buffer.write(content)
+        return
+    file.touch(mode=0o600)
+    file.write_bytes(content)
+    cli.echo(f"wrote {file}")
+
+
+def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse: str | None) -> "PrintBatch":
+    from orderwright.application.printing.batch import Selection
+    from orderwright.entrypoints.bootstrap.api import api_backend
+
+    if len(orders) == 1 and parcels and all(number.isdecimal() for number in parcels):
+        orders, parcels = [], [f"{orders[0]}/{number}" for number in parcels]
+    selection = Selection(orders=orders, parcels=parcels, pick_list=not (orders or parcels), warehouse=warehouse)
+    with cli.runtime() as runtime:
+        printer = api_backend(runtime).printer()
+        return (printer.labels if kind == "labels" else printer.slips)(selection, actor=current_actor())
+
+
+def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
+    for item in batch.skipped:
+        cli.echo(f"skipped {item.order_id}{f'/{item.number}' if item.number else ''}: {item.reason}")
+    if not batch.content:
+        cli.echo(
+            "no file was written" + ("" if batch.skipped else ": the pick list is empty; name the orders to print")
+        )
+        return REFUSED  # a script must not go on to print an older file
+    write_document(cli, batch.content, batch.media_type, file, default_name=kind)
+    if batch.has_more:
+        cli.echo("the pick list has more parcels; ship these first, or name the remaining orders")
+    return PARTIAL if batch.skipped or batch.has_more else OK
