@@ -84,7 +84,7 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     user.fill("1", "of 2")
     user.check("Buy a prepaid return label")
     user.click_button("Review")
-    user.confirm(f"Create a return for 1 {TIMES} TEA")
+    user.confirm(f"Create a return for 1 {TIMES} TEA and buy a return label")
     await_that(shop.is_idle)
     user.click_link("Returns")
     user.click_link("Print label")

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from werkzeug.test import Client
 
+from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.application.settings.startup_settings import load
 from orderwright.commands import CancelOrder, CreateReturn, CustomsEntry, ReleaseOrder, SetParcelDetails, ShipParcel
 from orderwright.domain.errors import CommandRefused
@@ -91,6 +92,8 @@ def test_a_voided_label_is_replaced_only_after_an_operator_releases_the_order(sh
     for count in (1, 2):
         account.void(account.bought()[-1])
         poll(shop)
+        with pytest.raises(CommandRefused, match="no label to print: the label was voided"):
+            LabelDocuments(shop.store, shop.store.label_files(90), shop.world.key_store).of_parcel("o1", 1)
         assert "was voided at the provider" in problems(shop)
         assert (shop.view("o1").fulfillments[1].picking, len(account.bought())) == (False, count)
         execute(shop, ReleaseOrder("o1"))
