@@ -207,7 +207,7 @@ def _record_authorization(command: Result, operation: OpenOperation) -> Sequence
     match command:
         case RecordAuthorized(amount=amount):
             if not (command.taken and operation.is_covered_by(amount)):  # the excess of a prepayment is refunded
-                operation.require_amount(amount, "authorized")
+                operation.insist_on(amount, "authorized")
             return [Authorized(key=key, **asdict(command))]
         case RecordDeclined(code=code, hard=hard, at=at):
             return [AuthorizationDeclined(key=key, code=code, kind="hard" if hard else "soft", at=at)]
@@ -219,7 +219,7 @@ def _record_capture(command: Result, operation: OpenOperation) -> Sequence[Payme
     key, parcel = operation.key, operation.fulfillment_id
     match command:
         case RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=at) if parcel_id == parcel:
-            operation.require_amount(amount, "captured")
+            operation.insist_on(amount, "captured")
             return [
                 Captured(key=key, fulfillment_id=share.fulfillment_id, reference=reference, amount=share.amount, at=at)
                 for share in operation.shares(amount)

@@ -58,7 +58,7 @@ def record(command: Result, operation: OpenOperation, payment: Payment) -> Seque
     number, parcel, _ = payment.share_of(operation.ordinal)
     match command:
         case RecordRefunded(reference=reference, amount=amount, at=at):
-            operation.require_amount(amount, "refunded")
+            operation.insist_on(amount, "refunded")
             refunded = Refunded(
                 key=key, number=number, fulfillment_id=parcel, reference=reference, amount=amount, at=at
             )

@@ -78,13 +78,13 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
         requested = self.amount
         return requested is not None and amount.currency == requested.currency and amount.amount >= requested.amount
 
-    def require_amount(self, amount: Money, verb: str) -> None:
-        """Raise `Incident` if the gateway's `amount` differs from the requested one. The message includes `verb`."""
+    def insist_on(self, amount: Money, done: str) -> None:
+        """Raise `Incident` if the gateway's `amount` differs from the requested one. `done` is a verb for its text."""
         if amount == self.amount:
             return
         requested = format_money(self.amount) if self.amount else "nothing"
         raise Incident(
-            f"the gateway {verb} a different amount than requested: "
+            f"the gateway {done} a different amount than requested: "
             f"{format_money(amount)} instead of {requested} (key {self.key})"
         )
 
