@@ -99,7 +99,7 @@ def parse_metrics_address(address: str) -> tuple[str, range]:
     match = re.fullmatch(r"(?:([\w.-]+|\[[0-9a-fA-F:.]+\]):)?(\d{1,5})(?:-(\d{1,5}))?", address, re.ASCII)
     if match and (ports := range(int(match[2]), int(match[3] or match[2]) + 1)) and ports[-1] <= 65_535:
         return match[1] or "127.0.0.1", ports
-    raise ValueError(f"{address[:60]!a} is invalid; use a host and a port or port range, such as 127.0.0.1:9461-9470")
+    raise ValueError(f"{address[:60]!a} is invalid; use a host and a port or port range, such as 127.0.0.1:9461-9480")
 
 
 def _validate_metrics_address(address: object) -> str:
@@ -326,7 +326,7 @@ class Settings(BaseModel):
     # Not `metrics_port`: Kubernetes sets ORDERWRIGHT_METRICS_PORT if a Service is named orderwright-metrics.
     metrics_address: Annotated[str, BeforeValidator(_validate_metrics_address)] = Field(
         "",
-        description="where each process serves Prometheus metrics, e.g. 127.0.0.1:9461-9470; it uses the first free "
+        description="where each process serves Prometheus metrics, e.g. 127.0.0.1:9461-9480; it uses the first free "
         "port of a range",
     )
     otlp_endpoint: Annotated[str, Field(pattern=r"^(https?://[^\s@]+)?$")] = Field(

@@ -147,7 +147,7 @@ def repeated_restarts(run: Run) -> None:
 
 @row(
     "F18",
-    "the database restarts while a crashed worker's runs are recovered",
+    "the database restarts while a crashed worker's jobs are recovered",
     group=GROUP,
     level="N",
     errors=RESTART_ERRORS,

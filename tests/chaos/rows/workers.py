@@ -27,7 +27,7 @@ def before_the_call(run: Run) -> None:
     run.await_closed(0.9)
 
 
-@row("F3", "kill -9 between claiming a run and acknowledging its wake-up", group=GROUP)
+@row("F3", "kill -9 between claiming a job and acknowledging its wake-up", group=GROUP)
 def before_the_ack(run: Run) -> None:
     run.arm(f"after_claim_before_ack:kill@20%;seed={run.seed},after_ack:kill@5%")
     run.submit(40)
