@@ -4,7 +4,6 @@ from orderwright.domain import outside, returns
 from orderwright.domain.fulfillment import ParcelDetailsSet
 from orderwright.domain.process.jobs import RunKey
 from orderwright.domain.process.order_view import OrderView, returns_stream
-from orderwright.domain.process.returns.eligibility import shipped_parcels
 from orderwright.domain.process.steps.context import Changes, Context, StepResult, external_call, unexpected_response
 from orderwright.domain.process.steps.label_requests import label_request
 from orderwright.domain.values import by_line
@@ -41,7 +40,9 @@ def begin_return_label(view: OrderView, key: RunKey, context: Context) -> StepRe
 def _entered_details(view: OrderView, item: returns.Return) -> ParcelDetailsSet | None:
     """Return the weight and size that an operator entered for a shipped parcel with exactly the returned units."""
     quantities = by_line(item.opened.units)
-    return next((p.details for p in shipped_parcels(view).values() if by_line(p.units) == quantities), None)
+    return next(
+        (p.details for p in view.fulfillments.values() if p.handed_over and by_line(p.units) == quantities), None
+    )
 
 
 def conclude_return_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
