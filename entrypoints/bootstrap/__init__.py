@@ -1,4 +1,4 @@
-"""The composition root: the only package that imports infrastructure.
+"""Dependency wiring (the composition root). Only this package imports the `infrastructure` package.
 
 CLI commands and background processes get their dependencies from a `Runtime` object, which opens connections on first
 use. Code outside this package must access the database through `runtime.queries` or `runtime.maintenance`, not

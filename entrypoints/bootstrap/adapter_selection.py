@@ -1,4 +1,4 @@
-"""Select and build the adapter for each external service from its `<name>_service` setting."""
+"""Build the adapter for each external service, as selected by settings such as `payment_service`."""
 
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurrency
 HTTP_MAX_CONCURRENCY = 256
-STRIPE_MAX_CONCURRENCY = 16  # the shop's checkout shares the account's rate limit, so workers must not probe for it
+STRIPE_MAX_CONCURRENCY = 16  # the shop's checkout shares the account's rate limit, so workers must stay below it
 
 
 def build_router(

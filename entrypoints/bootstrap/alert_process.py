@@ -23,7 +23,7 @@ def health_scanner(settings: Settings) -> HealthScanner:
 
 
 def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> AlertWorker:
-    """Raises `Misconfigured` if no recipient or mail server is set."""
+    """Build the alert worker. Raises `Misconfigured` if no recipient or mail server is set."""
     settings = runtime.settings
     return AlertWorker(
         runtime.alerts,

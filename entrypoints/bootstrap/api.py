@@ -1,4 +1,4 @@
-"""Build the dependencies of the API operations, and the store of API tokens."""
+"""Build the services that the API needs to read and change orders, and the database store for API tokens."""
 
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -28,11 +28,11 @@ class BreakerFactory:
         self._exit_stack = exit_stack
         self._pool: Database | None = None
 
-    def breakers(self, role: str) -> FleetBreakers:
+    def breakers(self, process_type: str) -> FleetBreakers:
         """Create this process's view of the shared circuit breakers."""
         return FleetBreakers(
             self._breaker_store(),
-            process=default_name(role),
+            process=default_name(process_type),
             limits=breaker_limits(self._settings),
             restore_attempts=self._storage.store().restore_attempts,
             exclude_outage_time=self._storage.store().exclude_outage_time,

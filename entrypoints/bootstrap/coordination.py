@@ -37,10 +37,10 @@ class Coordination:
         self._storage = storage
         self._exit_stack = exit_stack
 
-    def leases(self, role: str, *, log: FilteringBoundLogger | None = None) -> LeaseManager:
+    def leases(self, process_type: str, *, log: FilteringBoundLogger | None = None) -> LeaseManager:
         """Create a lease manager that releases its leases on shutdown."""
         duration = timedelta(seconds=self._settings.lease_s)
-        leases = LeaseManager(self._table(), default_name(role), duration, log=log or structlog.get_logger())
+        leases = LeaseManager(self._table(), default_name(process_type), duration, log=log or structlog.get_logger())
         self._exit_stack.callback(leases.close)
         return leases
 

@@ -1,4 +1,4 @@
-"""Build the dead-letter manager, with the same message validation that the queue consumers use."""
+"""Build the service that lists, retries and discards the failed jobs and messages in the dead-letter queue."""
 
 from collections.abc import Iterable
 from contextlib import ExitStack
@@ -46,7 +46,10 @@ def dead_letter_manager(
 
 
 def validate_message(inbound: Inbound) -> str:
-    """Describe what the consumer would do with the message. Raises `CommandRefused` if it is invalid."""
+    """Validate a message as its queue's consumer does, and describe what the consumer would do with it.
+
+    Raises `CommandRefused` if the message is invalid.
+    """
     from orderwright.infrastructure.messaging.hardening import json_only
 
     error = json_only(BrokerSettings(url="memory://").body_limit)(inbound)

@@ -1,4 +1,7 @@
-"""Give access to the external services (payment, carrier, email, risk, warehouse), their health and their records."""
+"""Build the clients for the payment, carrier, email, risk and warehouse services.
+
+This module also exposes their health checks, and the payment gateway's transaction records for reconciliation.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack

@@ -1,4 +1,4 @@
-"""Give the demo access to the fake Stripe server."""
+"""Re-export the fake Stripe server for the demo, which must not import the `infrastructure` package directly."""
 
 from orderwright.infrastructure.simulator.stripe.request_handler import Request
 from orderwright.infrastructure.simulator.stripe.server import StripeServer

@@ -1,4 +1,4 @@
-"""Build an outbox forwarder, a worker and a projector that run one iteration at a time, with fake services."""
+"""Run the order pipeline in the calling thread with fake external services, for the pytest plugin."""
 
 from contextlib import ExitStack
 from dataclasses import replace
@@ -30,7 +30,10 @@ _OFFLINE_SERVICES = {"", "manual", "none", "rules"}
 
 
 class InProcessPipeline:
-    """Processes orders in the calling thread. The runtime must have `REQUIRED_SETTINGS`, and closes the pipeline."""
+    """Processes orders in the calling thread. The runtime must use `REQUIRED_SETTINGS`.
+
+    Closing the runtime also closes the pipeline.
+    """
 
     def __init__(self, runtime: Runtime) -> None:
         self.services = InProcessServices()

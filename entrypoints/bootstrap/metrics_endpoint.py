@@ -1,4 +1,4 @@
-"""Build the WSGI application of `orderwright web --serve metrics`."""
+"""Build the WSGI application that serves Prometheus metrics for `orderwright web --serve metrics`."""
 
 from typing import TYPE_CHECKING
 

@@ -27,15 +27,15 @@ class Monitoring:
         self._exit_stack = exit_stack
         self._registry: CollectorRegistry | None = None
 
-    def serve_metrics(self, role: str, heartbeat: HeartbeatPort) -> HeartbeatPort:
-        """Listen on `metrics_address`, if set. Return the heartbeat that the role must use. Raises `Misconfigured`."""
+    def serve_metrics(self, process_type: str, heartbeat: HeartbeatPort) -> HeartbeatPort:
+        """Listen on `metrics_address`, if set. Return the heartbeat for the process to use. Raises `Misconfigured`."""
         if not self._settings.metrics_address:
             return heartbeat
         from orderwright.infrastructure.monitoring.process_metrics import HeartbeatMetrics, metrics_server
 
         host, ports = parse_metrics_address(self._settings.metrics_address)
         self._registry = self._exit_stack.enter_context(metrics_server(host, ports))
-        return HeartbeatMetrics(heartbeat, role, self._registry)
+        return HeartbeatMetrics(heartbeat, process_type, self._registry)
 
     def worker_telemetry(self) -> Telemetry:
         """Create the worker's instrumentation. It includes metrics only after `serve_metrics`."""

@@ -169,6 +169,6 @@ def warehouses(settings: Settings) -> tuple[Warehouse, ...]:
     return tuple(Warehouse(id=warehouse.id, countries=warehouse.countries) for warehouse in settings.warehouses)
 
 
-def default_name(role: str) -> str:
-    """Return a readable process name: role@host:pid."""
-    return f"{role}@{socket.gethostname()}:{os.getpid()}"
+def default_name(process_type: str) -> str:
+    """Return a readable process name: process_type@host:pid."""
+    return f"{process_type}@{socket.gethostname()}:{os.getpid()}"

@@ -15,7 +15,7 @@ from orderwright.entrypoints.bootstrap.adapter_selection import payment_validato
 from orderwright.entrypoints.bootstrap.durability import log_durability
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, check_business_rules, default_name
 from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
-from orderwright.entrypoints.bootstrap.worker_process import WorkerRole, worker_role
+from orderwright.entrypoints.bootstrap.worker_process import WorkerProcess, build_worker_process
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
@@ -39,7 +39,7 @@ def step_worker(
     name: str | None = None,
     gateways: "GatewayRouter | None" = None,
     heartbeat: HeartbeatPort | None = None,
-) -> WorkerRole:
+) -> WorkerProcess:
     """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
     log_durability(runtime.storage.durability())
     check_business_rules(runtime.settings)
@@ -55,7 +55,7 @@ def step_worker(
     gateways = gateways or runtime.gateway.router(
         runtime.storage.store().payment_bindings, runtime.storage.store().carrier_shipments
     )
-    return worker_role(
+    return build_worker_process(
         name or default_name("worker"),
         steps,
         live=runtime.live_settings.watcher(),
@@ -129,10 +129,10 @@ def intake_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = Non
 
     def reject(inbound: Inbound, reason: str) -> None:
         """Reject a message. One that exceeded the delivery limit may have been accepted, so it gets no reply."""
-        (dead_letter if inbound.deliveries > dead_letter.give_up_after else role.reject)(inbound, reason)
+        (dead_letter if inbound.deliveries > dead_letter.give_up_after else process.reject)(inbound, reason)
 
     consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=reject, prefetch=100)
-    role = IntakeConsumer(
+    process = IntakeConsumer(
         consumer,
         intake(runtime, "broker"),
         ReplySender(replies),
@@ -140,7 +140,7 @@ def intake_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = Non
         is_open=lambda: live.current().intake_open,
         heartbeat=heartbeat,
     )
-    return role
+    return process
 
 
 def dead_letter_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None) -> DeadLetterConsumer:
@@ -170,7 +170,7 @@ def projector(
 
 
 def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: HeartbeatPort | None = None) -> Relay:
-    """Build a relay, which sends wake-ups for due jobs. `partitions`, if given, changes the partition count."""
+    """Build a relay, which notifies workers of due jobs. `partitions`, if given, changes the partition count."""
     store, wake_ups, breakers = (
         runtime.storage.store(),
         runtime.messaging.wake_ups(),
@@ -179,7 +179,7 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: Heart
     if partitions is not None:
         store.set_partitions("relay", partitions)
     assigner = RelayAssigner(runtime.coordination.leases("relay"), lambda: store.partitions("relay"))
-    role = Relay(
+    process = Relay(
         store,
         wake_ups.send,
         wake_ups.backlog,
@@ -191,10 +191,10 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: Heart
 
     def apply_settings(effective: EffectiveSettings) -> None:
         breakers.set_limits(breaker_limits(effective.settings))
-        role.pause(effective.paused)
+        process.pause(effective.paused)
 
     runtime.live_settings.watcher().on_change(apply_settings)
-    return role
+    return process
 
 
 def _unpaused_wake_ups(runtime: "Runtime") -> SendWakeUps:

@@ -1,4 +1,4 @@
-"""Load the custom projections named in the settings, and build the objects that update and rebuild projections."""
+"""Build the components that update and rebuild read models, including custom projections listed in the settings."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

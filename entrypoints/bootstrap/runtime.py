@@ -65,12 +65,12 @@ class Runtime:
         """Register a callback to run on close."""
         self._exit_stack.callback(close)
 
-    def heartbeat(self, role: str) -> Heartbeat | NullHeartbeat:
-        """Create a role's heartbeat file for liveness checks. It is removed on close."""
+    def heartbeat(self, process_type: str) -> Heartbeat | NullHeartbeat:
+        """Create the process's heartbeat file for liveness checks. It is removed on close."""
         directory = self.settings.runtime_dir
         if directory is None:
             return NullHeartbeat()
-        heartbeat = Heartbeat(directory, role, live_s=self.settings.stuck_s)
+        heartbeat = Heartbeat(directory, process_type, live_s=self.settings.stuck_s)
         self.on_close(heartbeat.close)
         return heartbeat
 

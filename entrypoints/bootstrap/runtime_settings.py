@@ -1,4 +1,4 @@
-"""Build the store, watcher, editor and local cache for live settings, which can change without a restart."""
+"""Build the components that store, edit, watch and cache the settings that can change without a restart."""
 
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress

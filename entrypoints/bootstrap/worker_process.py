@@ -41,7 +41,7 @@ MIN_CEILING = 16
 RESERVED_FILES = 256  # for the database, the broker and services with a fixed concurrency limit
 
 
-def worker_role(  # noqa: PLR0913 - the worker's dependencies
+def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
     name: str,
     steps: Iterable[Step],
     *,
@@ -57,7 +57,7 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
     heartbeat: HeartbeatPort | None,
     telemetry: Telemetry,
     inbox: "InboxProcessor | None" = None,
-) -> "WorkerRole":
+) -> "WorkerProcess":
     """Build a worker for these steps that applies live settings changes."""
     settings = worker_settings(live.current(), name, frozenset(steps))
     dlq_publisher = broker.publisher()
@@ -92,17 +92,19 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
 
     live.on_change(apply_settings)
     unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)
-    return WorkerRole(worker, consumer, wake_up_sender, unknown_orders, dlq_publisher, inbox=inbox)
+    return WorkerProcess(worker, consumer, wake_up_sender, unknown_orders, dlq_publisher, inbox=inbox)
 
 
 def fit_to_open_file_limit(ceilings: Mapping[str, int]) -> dict[str, int]:
     """Lower the concurrency ceilings if the process cannot open a socket for every call."""
-    wanted = sum(ceilings.values())
-    sockets = raise_open_file_limit(wanted + RESERVED_FILES) - RESERVED_FILES
-    return {name: min(ceiling, max(MIN_CEILING, ceiling * sockets // wanted)) for name, ceiling in ceilings.items()}
+    total_calls = sum(ceilings.values())
+    sockets = raise_open_file_limit(total_calls + RESERVED_FILES) - RESERVED_FILES
+    return {
+        name: min(ceiling, max(MIN_CEILING, ceiling * sockets // total_calls)) for name, ceiling in ceilings.items()
+    }
 
 
-class WorkerRole:
+class WorkerProcess:
     """Starts and stops a worker with its helper threads. Wake-ups for unknown orders go to `dlq_publisher`."""
 
     def __init__(

@@ -29,9 +29,11 @@ def list_items(
     *,
     kind: Annotated[str | None, typer.Option(help="list only this kind of problem, such as money_owed or hold")] = None,
     limit: Annotated[int, typer.Option(help="maximum number of problems to list", min=1, max=100_000)] = 50,
-    after: Annotated[str | None, typer.Option(help="the cursor that the previous page printed")] = None,
+    after: Annotated[
+        str | None, typer.Option(help="show the next page of problems; pass the cursor that the previous page printed")
+    ] = None,
 ) -> None:
-    """List everything that needs an operator, newest first, with the next action."""
+    """List all problems that need an operator, newest first, each with the recommended action."""
     from orderwright.application.queries.attention import MAX_LAG_S
     from orderwright.domain.process.attention import Kind
 
@@ -55,7 +57,7 @@ def list_items(
 def dismiss(
     cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
 ) -> int:
-    """Remove an item from the list without changing the order. For dead letters, use `dlq discard`."""
+    """Remove a problem from `attention list` without changing the order. For dead letters, use `dlq discard`."""
     from orderwright.application.commands.attention import DismissItem
 
     request = DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
@@ -66,7 +68,7 @@ def dismiss(
 def settle(
     cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
 ) -> int:
-    """Record that money owed was paid outside Orderwright. This moves no money."""
+    """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
     from orderwright.application.commands.attention import SettleMoneyOwed
 
     request = SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))

@@ -33,7 +33,9 @@ HISTORY_COLUMNS = ["at", "dependency", "before", "after", "why", "who", "process
 UNIT_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 MAX_DURATION = timedelta(days=365)
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="risk, payment, carrier, warehouse or mail")]
+Name = Annotated[
+    str, typer.Argument(metavar="NAME", help="external service: risk, payment, carrier, warehouse or mail")
+]
 Duration = Annotated[
     str | None,
     typer.Option(
@@ -111,7 +113,7 @@ def _parse_duration(text: str) -> timedelta:
     match = re.fullmatch(r"([0-9]{1,7})([smhd])", text.strip())
     duration = timedelta(seconds=int(match[1]) * UNIT_SECONDS[match[2]]) if match else timedelta(0)
     if not timedelta(0) < duration <= MAX_DURATION:
-        raise Usage("--for {text!r}: expected a duration of up to a year, such as 90s, 10m, 2h or 1d")
+        raise Usage(f"--for {text!r}: expected a duration of up to a year, such as 90s, 10m, 2h or 1d")
     return duration
 
 

@@ -29,7 +29,7 @@ def setup(
 
 @command(app, "check", data=True)
 def check(cli: Cli) -> int:
-    """Check nodes, queues and queue arguments, and test dead-letter routing with a message.
+    """Check the broker's nodes and queue configuration, and send a test message to verify dead-letter routing.
 
     On RabbitMQ, connect as a user with permission to declare the queues. Exits with code 1 if a check fails.
     """
@@ -45,18 +45,21 @@ def definitions(
     *,
     vhost: Annotated[str, typer.Option("--vhost", help="RabbitMQ virtual host to define")] = "orderwright",
     nodes: Annotated[int, typer.Option("--nodes", min=1, max=9, help="number of replicas of each queue")] = 3,
-    max_length: Annotated[int, typer.Option("--max-length", min=100, help="queue capacity, in messages")] = 100_000,
+    max_length: Annotated[
+        int, typer.Option("--max-length", min=100, help="maximum number of messages in each queue")
+    ] = 100_000,
     passwords: Annotated[
         Path | None,
         typer.Option(
             "--passwords",
             exists=True,
             dir_okay=False,
-            help="file with one `role password` pair per line; if omitted, no users are defined",
+            help="file of RabbitMQ passwords, with one line per process type, such as `worker PASSWORD`; without "
+            "this option, no RabbitMQ users are defined",
         ),
     ] = None,
 ) -> None:
-    """Print the virtual host, queues, policies and per-role users for `rabbitmqctl import_definitions`.
+    """Print the RabbitMQ virtual host, queues, policies and users for `rabbitmqctl import_definitions`.
 
     The management plugin is not required. Passwords are printed only as hashes.
     """

@@ -35,7 +35,10 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     duplicate: str = "",
     label: Callable[[R], str] = lambda row: row.location,
 ) -> int:
-    """Return the exit code. A row that comes too late counts as rejected. A dry run prints the effect of every row."""
+    """Execute each row and return the exit code. A row with the status `too_late` counts as rejected.
+
+    A dry run prints the effect of every row.
+    """
     applied = unchanged = messages = 0
     with progress(summary) as show:
         for number, row in enumerate(rows, 1):

@@ -40,21 +40,29 @@ def setting(name: str, kind: type, description: str, env: str) -> Any:  # noqa: 
 
 MinPosition = Annotated[
     int,
-    typer.Option("--min-position", help="wait until results include this event number, as printed by `submit`", min=0),
+    typer.Option(
+        "--min-position",
+        help="wait until the results include all events up to this event log position, which `submit` prints",
+        min=0,
+    ),
 ]
 
 SHARED_OPTIONS: dict[str, Any] = {
     "data_dir": setting("--data-dir", Path, "data directory of the embedded database", "ORDERWRIGHT_DATA_DIR"),
     "database_url": setting("--database-url", str, "URL of an external PostgreSQL database", "DATABASE_URL"),
-    "broker_url": setting("--broker-url", str, "broker URL: pgmq://, amqp:// or memory://", "ORDERWRIGHT_BROKER_URL"),
-    "log_level": setting("--log-level", str, "debug, info, warning, error", "ORDERWRIGHT_LOG_LEVEL"),
-    "log_format": setting("--log-format", str, "auto, pretty, json", "ORDERWRIGHT_LOG_FORMAT"),
+    "broker_url": setting(
+        "--broker-url", str, "message broker URL: pgmq://, amqp:// or memory://", "ORDERWRIGHT_BROKER_URL"
+    ),
+    "log_level": setting(
+        "--log-level", str, "minimum log level: debug, info, warning or error", "ORDERWRIGHT_LOG_LEVEL"
+    ),
+    "log_format": setting("--log-format", str, "log format: auto, pretty or json", "ORDERWRIGHT_LOG_FORMAT"),
 }
 GATEWAY_OPTIONS: dict[str, Any] = {
     "gateway_url": setting("--gateway-url", str, "base URL of the external services", "ORDERWRIGHT_GATEWAY_URL"),
 }
 CONFIG: dict[str, Any] = {
-    "config": setting("--config", Path, "settings file instead of orderwright.toml", "ORDERWRIGHT_CONFIG")
+    "config": setting("--config", Path, "settings file to read instead of orderwright.toml", "ORDERWRIGHT_CONFIG")
 }
 OUTPUT: dict[str, Any] = {
     "output": Annotated[Format, typer.Option("--output", "-o", help="output format")],

@@ -102,7 +102,7 @@ def export(cli: Cli, *, customer_id: CustomerId = None, email: Email = None, ord
 
 @command(app, "master-key")
 def master_key(_cli: Cli) -> None:
-    """Generate and print a master key. Store it separately from database backups."""
+    """Generate and print a master encryption key for personal data. Store it separately from database backups."""
     import secrets
 
     print(secrets.token_urlsafe(32))
@@ -110,7 +110,7 @@ def master_key(_cli: Cli) -> None:
 
 @command(app, "rewrap")
 def rewrap(cli: Cli) -> int:
-    """Re-encrypt all customer keys with the current master key, so that the previous one can be retired.
+    """Re-encrypt each customer's encryption key with the current master key, so that you can retire the old one.
 
     No downtime is needed. Rerun the command if it is interrupted.
     """
@@ -137,7 +137,10 @@ def encrypt(cli: Cli) -> int:
         cli.echo("interrupted; rerun the command to continue")
         return INTERRUPTED
     if incomplete:
-        cli.echo("some orders are not in the order_summary read model yet; rerun once the projector has caught up")
+        cli.echo(
+            "some orders are not in the order_summary read model yet; run this command again after `orderwright"
+            " projector` has caught up"
+        )
         return PARTIAL
     cli.echo("nothing is left in plain text; for older backups, see docs/operations/personal-data.md")
     return 0

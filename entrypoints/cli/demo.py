@@ -59,9 +59,9 @@ def demo(  # noqa: PLR0913 - one argument per option
     payment_service: Annotated[
         PaymentService, typer.Option(help="payment gateway; stripe uses a local fake of the Stripe API")
     ] = PaymentService.SIMULATOR,
-    timeout: Annotated[float, typer.Option(help="maximum run time in seconds", min=5)] = 120.0,
+    timeout: Annotated[float, typer.Option(help="maximum duration of the demo, in seconds", min=5)] = 120.0,
 ) -> int:
-    """Process the 830 Northwind sample orders, with declines, holds, lost responses, stock shortages and returns.
+    """Process the 830 Northwind sample orders, with simulated declines, holds, network faults, shortages and returns.
 
     Exits with code 0 only if every order finishes and the payment totals match the gateway's ledger.
     """
@@ -75,11 +75,11 @@ def demo(  # noqa: PLR0913 - one argument per option
     from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
     if orders and payment_service is PaymentService.STRIPE:
-        raise Usage("--orders uses the simulator; remove --payment-service")
+        raise Usage("--orders works only with the simulated payment gateway; remove --payment-service")
     if not orders and any((shop, mapping, encoding, sku_from_name, include_unpaid)):
         raise Usage("the options for reading an order file need --orders FILE")
     cli.log_quietly()
-    own = (
+    user_orders = (
         _read_orders(cli, orders, OrderFileOptions(shop, mapping, encoding, "", sku_from_name, include_unpaid))
         if orders
         else []
@@ -90,8 +90,8 @@ def demo(  # noqa: PLR0913 - one argument per option
     )
     with stopping() as stopper, fresh_demo_directory(directory), create_display(sys.stderr.isatty()) as display:
         run = (
-            OrderFileDemo(directory, options, display, stopper, own)
-            if own
+            OrderFileDemo(directory, options, display, stopper, user_orders)
+            if user_orders
             else DemoRun(directory, options, display, stopper)
         )
         try:
@@ -101,7 +101,7 @@ def demo(  # noqa: PLR0913 - one argument per option
             return INTERRUPTED
         finally:
             run.close()
-    _report(cli, summary, directory, own[0]["order_id"] if own else "NW-10248")
+    _report(cli, summary, directory, user_orders[0]["order_id"] if user_orders else "NW-10248")
     return FAILED if summary.problems() else 0
 
 
@@ -144,9 +144,9 @@ def _print_summary(summary: "Summary") -> None:
     for kind, sums in summary.ours.items():
         for currency, amount in sums.items():
             external = summary.theirs.get(kind, {}).get(currency, 0)
-            ours, theirs = major_units(amount, currency), major_units(external, currency)
+            recorded_total, gateway_total = major_units(amount, currency), major_units(external, currency)
             comparison = "equal" if amount == external else "DIFFERENT"
-            print(f"{kind + ' ' + currency:21}{ours:>18,}{theirs:>18,}  {comparison}")
+            print(f"{kind + ' ' + currency:21}{recorded_total:>18,}{gateway_total:>18,}  {comparison}")
     stock = summary.stock
     print(
         f"\nstock     {stock['received']:,} units received = {stock['on hand']:,} on hand"

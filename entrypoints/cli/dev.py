@@ -28,7 +28,7 @@ def dev(
     cli: Cli,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=64)] = 2,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
-    behaviour: Annotated[str, typer.Option(help="simulator configuration as JSON")] = "{}",
+    behaviour: Annotated[str, typer.Option(help="configuration of the fake external services, as JSON")] = "{}",
     *,
     port: Annotated[
         int | None,
@@ -126,7 +126,7 @@ def _environment(cli: Cli) -> dict[str, str]:
 
 def _welcome_message(cli: Cli, url: str, processes: int) -> str:
     where = f" --data-dir {cli.flags['data_dir']}" if "data_dir" in cli.flags else ""
-    outbox = "The intake forwards orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
+    outbox = "The intake process reads new orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
     warehouse = {
         "": "Parcels ship automatically. To pick, print and ship them, set ORDERWRIGHT_WAREHOUSE_SERVICE=manual.\n",
         "manual": "Print labels and packing slips, and ship parcels, on the dashboard's Warehouse page.\n",

@@ -1,7 +1,7 @@
-"""`orderwright dlq list|groups|show|export`: inspect dead letters. See `dlq_actions` for changing them.
+"""`orderwright dlq list|groups|show|export`: inspect the failed jobs and messages in the dead-letter queue.
 
-Lists omit message bodies. `show` prints the start of the body with control characters escaped, and `export` encodes it
-as base64.
+Lists omit message bodies. `show` prints the start of the body with control characters escaped, and `export` encodes the
+body as base64.
 """
 
 import base64
@@ -117,7 +117,7 @@ def export(
     """Export dead letters as JSON Lines with base64 bodies. The output may contain customer names and addresses."""
     from orderwright.entrypoints.cli.output import to_json
 
-    cli.echo("note: bodies and headers may contain personal data; store the export securely")
+    cli.echo("note: message bodies and headers may contain personal data; store the export securely")
     count = 0
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
@@ -157,16 +157,16 @@ def iter_dead_letters(
 
 def dead_letter_row(record: "DeadLetterRecord") -> dict[str, Any]:
     """Convert a dead letter to an output row, without its body."""
-    run = record.run
+    job = record.run
     return {
         "id": record.id,
         "state": record.state.value,
         "kind": record.kind,
         "where": record.location,
-        "order_id": decode_id(run.order_id) if run else None,
-        "step": run.step.value if run else None,
-        "part": run.part if run else None,
-        "ordinal": run.ordinal if run else None,
+        "order_id": decode_id(job.order_id) if job else None,
+        "step": job.step.value if job else None,
+        "part": job.part if job else None,
+        "ordinal": job.ordinal if job else None,
         "attempts": record.attempts,
         "deaths": record.deaths,
         "reason": record.reason,

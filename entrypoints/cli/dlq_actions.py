@@ -88,7 +88,7 @@ def resolve(
     ] = False,
     reason: Reason = "",
 ) -> int:
-    """Resolve an operation with an unknown outcome, after checking the external service's records."""
+    """Record whether an external service call with an unknown outcome took effect. Check with the service first."""
     if happened is None:
         raise Usage("specify either --happened with --reference, or --did-not-happen")
     operator = current_operator(reason)
@@ -107,7 +107,9 @@ def edit(
         Path | None, typer.Option(help="file with the new message body; - is standard input", show_default=False)
     ] = None,
     reason: Reason = "",
-    then_retry: Annotated[bool, typer.Option("--retry", help="retry the edited copy immediately")] = False,
+    then_retry: Annotated[
+        bool, typer.Option("--retry", help="retry the edited copy of the message immediately")
+    ] = False,
 ) -> int:
     """Create an edited copy of a dead-lettered message, using $EDITOR, a file or standard input.
 

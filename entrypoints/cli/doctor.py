@@ -16,10 +16,14 @@ def doctor(
     cli: Cli,
     *,
     verify_all: Annotated[
-        bool, typer.Option("--verify-all", help="also read every event and cross-check all records")
+        bool,
+        typer.Option(
+            "--verify-all",
+            help="also read the whole event log and check that the other stored data is consistent with it",
+        ),
     ] = False,
 ) -> int:
-    """Check the installation. Each finding names the affected guarantee and a suggested fix.
+    """Check the installation for problems, and show what each problem puts at risk and how to fix it.
 
     Exits with code 1 if a check fails.
     """

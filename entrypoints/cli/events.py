@@ -29,12 +29,18 @@ def events(  # noqa: PLR0913 - one parameter per option
     after: Annotated[
         int, typer.Option(metavar="POSITION", min=0, help="start after this position in the event log")
     ] = 0,
-    types: Annotated[list[str] | None, typer.Option("--type", help="event type, such as Captured; repeatable")] = None,
+    types: Annotated[
+        list[str] | None, typer.Option("--type", help="show only events of this type, such as Captured; repeatable")
+    ] = None,
     order: Annotated[
         str | None, typer.Option(metavar="ID", help="show only the events of this order ID, without stock events")
     ] = None,
-    since: Annotated[str | None, typer.Option(help="first date or time to include, or an age such as 2h")] = None,
-    until: Annotated[str | None, typer.Option(help="last date or time to include, or an age such as 2h")] = None,
+    since: Annotated[
+        str | None, typer.Option(help="show only events since this date or time; 2h means two hours ago")
+    ] = None,
+    until: Annotated[
+        str | None, typer.Option(help="show only events up to this date or time; 2h means two hours ago")
+    ] = None,
     follow: Annotated[bool, typer.Option("--follow", "-f", help="keep printing new events until interrupted")] = False,
 ) -> None:
     """Print events in order. Personal data stays encrypted, and payment tokens are redacted."""

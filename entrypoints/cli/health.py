@@ -16,7 +16,9 @@ app = group("health", "Liveness and readiness probes. They read a heartbeat file
 RuntimeDir = Annotated[
     Path | None,
     typer.Option(
-        "--runtime-dir", help=f"heartbeat directory (env {heartbeat_probes.RUNTIME_DIR_VARIABLE})", show_default=False
+        "--runtime-dir",
+        help=f"directory of the process's heartbeat file (env {heartbeat_probes.RUNTIME_DIR_VARIABLE})",
+        show_default=False,
     ),
 ]
 
@@ -29,7 +31,7 @@ def live(runtime_dir: RuntimeDir = None) -> None:
 
 @app.command("ready")
 def ready(runtime_dir: RuntimeDir = None) -> None:
-    """Exit with code 0 if the process recently reached its dependencies, otherwise 1."""
+    """Exit with code 0 if the process recently reached its dependencies, such as the database, otherwise 1."""
     _run_probe("ready", runtime_dir)
 
 

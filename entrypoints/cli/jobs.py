@@ -20,25 +20,27 @@ COLUMNS = ["order_id", "step", "part", "ordinal", "state", "attempts", "due_at",
 
 
 @command(app, "list", data=True)
-def list_runs(
+def list_jobs(
     cli: Cli,
     order: Annotated[str | None, typer.Option(help="filter by order ID")] = None,
-    state: Annotated[str | None, typer.Option(help="filter by state: ready, running or dead")] = None,
+    state: Annotated[
+        str | None, typer.Option(help="filter by job state: ready, running or dead (moved to the dead-letter queue)")
+    ] = None,
     limit: Annotated[int, typer.Option(help="maximum number of jobs", min=1)] = 200,
 ) -> None:
     """List scheduled, running and failed jobs."""
     with cli.runtime() as runtime:
-        runs = runtime.queries.jobs.find(order_id=parse_id(order, "--order") if order else None, state=state)
-    cli.rows([run_row(run) for run in runs[:limit]], COLUMNS, empty="no jobs")
-    if len(runs) > limit:
-        cli.echo(f"{limit} of {len(runs)} jobs shown; --limit shows more")
+        jobs = runtime.queries.jobs.find(order_id=parse_id(order, "--order") if order else None, state=state)
+    cli.rows([job_row(job) for job in jobs[:limit]], COLUMNS, empty="no jobs")
+    if len(jobs) > limit:
+        cli.echo(f"{limit} of {len(jobs)} jobs shown; --limit shows more")
 
 
-def run_row(run: "RunRow") -> dict[str, Any]:
-    """Convert a step run to an output row."""
-    key = run.key
+def job_row(job: "RunRow") -> dict[str, Any]:
+    """Convert a job to an output row."""
+    key = job.key
     identity = {"order_id": decode_id(key.order_id), "step": key.step.value, "part": key.part, "ordinal": key.ordinal}
-    return {**identity, **{name: value for name, value in run._asdict().items() if name != "key"}}
+    return {**identity, **{name: value for name, value in job._asdict().items() if name != "key"}}
 
 
 @command(app, "rebuild", data=True)
@@ -53,7 +55,7 @@ def rebuild(cli: Cli) -> None:
 
 @command(app, "audit", data=True)
 def audit(cli: Cli) -> int:
-    """List open orders that have no job to advance them. Exits with code 1 if there are any."""
+    """List open orders that are stuck because no job is queued for them. Exits with code 1 if there are any."""
     from dataclasses import asdict
 
     with cli.runtime() as runtime, progress("reading events") as show:

@@ -5,14 +5,14 @@ from dataclasses import asdict
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 
-app = group("leases", "Show which processes hold leases on exclusive tasks.")
+app = group("leases", "Show which process owns each lease (a distributed lock with a timeout).")
 
 COLUMNS = ["name", "state", "holder", "epoch", "since", "expires_at", "beacon"]
 
 
 @command(app, "list", data=True)
 def list_leases(cli: Cli) -> None:
-    """List all unreleased leases. Those marked `free` can be acquired immediately."""
+    """List all unreleased leases and their owners. Another process can acquire a lease marked `free` immediately."""
     with cli.runtime() as runtime:
         leases = runtime.coordination.held()
     rows = [{**asdict(lease), "state": "held" if lease.held else "free"} for lease in leases]

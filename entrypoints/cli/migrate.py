@@ -56,7 +56,12 @@ def sql(
     _cli: Cli,
     *,
     outbox: Annotated[
-        bool, typer.Option("--outbox", help="print the outbox table for your application's database instead")
+        bool,
+        typer.Option(
+            "--outbox",
+            help="instead of the migrations, print the SQL that creates the outbox table in your application's "
+            "database",
+        ),
     ] = False,
 ) -> None:
     """Print the SQL of all migrations, without connecting to anything."""
@@ -76,16 +81,21 @@ def grants(  # noqa: PLR0913 - one parameter per option
     writer: Annotated[
         str | None, typer.Option(help="database role for the intake, worker, relay and dlq-consumer processes")
     ] = None,
-    projector: Annotated[str | None, typer.Option(help="database role for projectors")] = None,
+    projector: Annotated[
+        str | None, typer.Option(help="database role for the projector processes, which update the read models")
+    ] = None,
     reader: Annotated[str | None, typer.Option(help="read-only database role")] = None,
     keys: Annotated[
         str | None,
         typer.Option(
-            help="database role in the keys_url setting; it gets access to the customer encryption keys"
+            help="database role that the keys_url setting logs in as; this role gets access to the customer "
+            "encryption keys"
             " instead of the --writer role"
         ),
     ] = None,
-    broker: Annotated[str | None, typer.Option(help="database role for the pgmq:// queues")] = None,
+    broker: Annotated[
+        str | None, typer.Option(help="database role for the message queues in PostgreSQL (pgmq:// broker)")
+    ] = None,
     sql_only: Annotated[bool, typer.Option("--sql", help="print the statements instead of executing them")] = False,
 ) -> int:
     """Grant existing database roles the minimum privileges they need, and revoke all others.
@@ -109,7 +119,13 @@ def grants(  # noqa: PLR0913 - one parameter per option
 
 
 @command(app, "revoke")
-def revoke(cli: Cli, roles: Annotated[list[str], typer.Argument(help="database roles, or public")]) -> None:
+def revoke(
+    cli: Cli,
+    roles: Annotated[
+        list[str],
+        typer.Argument(help="database roles to revoke privileges from, or `public` for PostgreSQL's PUBLIC role"),
+    ],
+) -> None:
     """Revoke the roles' privileges on Orderwright's tables. Other tables in the schema are not affected."""
     with cli.runtime() as runtime:
         runtime.maintenance.migrations().revoke(roles)

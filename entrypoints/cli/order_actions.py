@@ -67,7 +67,9 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None,
         typer.Option(
-            help="CSV with the column order_id and optional columns line, quantity, reason, note", exists=True
+            help="CSV file of orders to cancel, with the column order_id and the optional columns line, quantity, "
+            "reason and note",
+            exists=True,
         ),
     ] = None,
     reason: Annotated[CancelReason, typer.Option(help="the reason for cancelling")] = CancelReason.STAFF,
@@ -221,7 +223,7 @@ def change(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Change the shipping address of unshipped units, or the payment method.
 
-    After an address change, risk is assessed again and labels are refunded and replaced.
+    After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced.
     """
     from orderwright.application.commands.orders import ChangeAddress
     from orderwright.application.commands.payments import ChangePaymentToken
@@ -246,13 +248,16 @@ def collect(
     order_id: OrderId,
     how: Annotated[
         CollectChoice,
-        typer.Option(help="how to settle the order's unpaid amount"),
+        typer.Option(
+            help="how to settle the unpaid amount: charge the customer again, record it as paid elsewhere, or write "
+            "it off"
+        ),
     ] = CollectChoice.AGAIN,
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Resolve parcels that shipped but are unpaid, so that the order can close."""
+    """Collect or write off the payment for parcels that shipped unpaid, so that the order can close."""
     from orderwright.application.commands.payments import Collection, CollectPayment
 
     request = CollectPayment(checked_id(order_id), how=Collection[how.name], note=parse_note(note))
@@ -269,7 +274,10 @@ def parcel(
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Record a parcel as delivered, lost or returned. Then use `parcels reship` or `parcels refund`."""
+    """Record a parcel as delivered, lost or returned.
+
+    To compensate the customer for a lost or returned parcel, then run `parcels reship` or `parcels refund`.
+    """
     from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 
     request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome))

@@ -21,16 +21,35 @@ if TYPE_CHECKING:
 
 FromShop = Annotated[
     Literal["shopify", "woocommerce", "amazon", "orderwright"] | None,
-    typer.Option("--from", help="format of the file (default: detected, but orderwright for a pipe)"),
+    typer.Option(
+        "--from",
+        help="format of the order file (default: detected from the file; piped input is read as orderwright JSON)",
+    ),
 ]
 MappingFile = Annotated[
-    Path | None, typer.Option(help="TOML file that maps the columns of a CSV or XLSX file", exists=True, dir_okay=False)
+    Path | None,
+    typer.Option(
+        help="TOML file that maps the columns of a CSV or XLSX file to order fields", exists=True, dir_okay=False
+    ),
 ]
-Encoding = Annotated[str | None, typer.Option(help="encoding of a non-Unicode file, such as cp1252")]
-IdPrefix = Annotated[str, typer.Option(help="text to put before each order ID; always use the same one for a shop")]
-SkuFromName = Annotated[bool, typer.Option("--sku-from-name", help="use the product name if a line has no SKU")]
+Encoding = Annotated[
+    str | None, typer.Option(help="character encoding of the order file if it is not Unicode, such as cp1252")
+]
+IdPrefix = Annotated[
+    str,
+    typer.Option(
+        help="prefix to add to each imported order ID; use the same prefix for every import from the same shop"
+    ),
+]
+SkuFromName = Annotated[
+    bool, typer.Option("--sku-from-name", help="use the product name as the SKU if an order line has no SKU")
+]
 IncludeUnpaid = Annotated[
-    bool, typer.Option("--include-unpaid", help="also ship orders that are paid later, such as on invoice")
+    bool,
+    typer.Option(
+        "--include-unpaid",
+        help="also import and ship unpaid orders, such as orders that the customer pays later by invoice",
+    ),
 ]
 
 
@@ -51,7 +70,7 @@ class OrderFileOptions:
         try:
             "".encode(self.encoding or "utf-8")
         except (LookupError, ValueError):
-            advice = "common ones are cp1252, cp1250 and latin-1"
+            advice = "common encodings are cp1252, cp1250 and latin-1"
             raise Usage(f"--encoding: unknown encoding {self.encoding!r}; {advice}") from None
 
     def converts(self, path: Path | None) -> bool:
@@ -62,7 +81,8 @@ class OrderFileOptions:
             return True
         if self.id_prefix or self.sku_from_name or self.include_unpaid:
             raise Usage(
-                "--id-prefix, --sku-from-name and --include-unpaid need a shop's export; name its format with --from"
+                "--id-prefix, --sku-from-name and --include-unpaid apply only to files exported from a shop "
+                "platform such as Shopify; name the platform with --from"
             )
         return False
 
@@ -70,7 +90,7 @@ class OrderFileOptions:
     def open(self, cli: Cli, source: "Path | FileIO", *, demo: bool = False) -> "Iterator[OrderFile]":
         """Read the file and print what was assumed. If it is unusable, print the cause and exit.
 
-        The demo reads none of the user's settings. It also takes fulfilled orders, which make up most exports.
+        The demo reads none of the user's settings. It also imports fulfilled orders, which make up most exports.
         """
         from orderwright.application.imports.mapping import load_mapping
         from orderwright.application.imports.open_file import UnknownTableError, open_order_file

@@ -1,4 +1,4 @@
-"""`orderwright orders list|show|timeline`: inspect orders. See `order_actions` for changing them."""
+"""`orderwright orders list|show|timeline`: the read-only commands that inspect orders."""
 
 from dataclasses import asdict
 from datetime import UTC
@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.attention import item_row, print_items
 from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import encode_prefix, parse_id
-from orderwright.entrypoints.cli.jobs import run_row
+from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.order_field_formatting import format_details
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
@@ -140,7 +140,7 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
         "attention": [item_row(item) for item in order.attention],
         "notes": [_note_row(_event_row(event)) for event in order.notes],
         "events": [_event_row(event) for event in order.events],
-        "runs": [run_row(run) for run in order.runs],
+        "runs": [job_row(job) for job in order.runs],
         "stalled": f"{order.stall.why}; {order.stall.fix}" if order.stall else "",
         "why": f"{order.status.message}{when}" + (f" Worker: {order.status.worker}" if order.status.worker else ""),
     }

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 app = group("webhooks", "Manage outgoing webhooks, which notify your applications of order and stock events.")
 
-EndpointId = Annotated[int, typer.Argument(help="endpoint ID, as shown by `webhooks list`")]
-EVENT_HELP = "event type such as parcel.shipped, or a pattern such as 'order.*'; repeatable"
+EndpointId = Annotated[int, typer.Argument(help="webhook endpoint ID, as shown by `webhooks list`")]
+EVENT_HELP = "event type to send to the endpoint, such as parcel.shipped or the pattern 'order.*'; repeatable"
 SECRET_NOTICE = "Store the signing secret now. It is not shown again."  # noqa: S105 - a message
 
 
@@ -51,10 +51,10 @@ def webhook_sender(
 @command(app, "add", data=True)
 def add(
     cli: Cli,
-    url: Annotated[str, typer.Argument(help="URL that receives the POST requests")],
+    url: Annotated[str, typer.Argument(help="URL that receives the webhooks as POST requests")],
     event: Annotated[list[str], typer.Option(help=EVENT_HELP)],
 ) -> None:
-    """Create an endpoint that receives future events, and print its signing secret."""
+    """Create a webhook endpoint that receives future events, and print its signing secret."""
     with _manager(cli) as manager:
         endpoint, secret = manager.add(url, event, actor=current_actor())
     cli.object({"id": endpoint, "url": url, "events": event, "secret": secret})
@@ -63,7 +63,7 @@ def add(
 
 @command(app, "list", data=True)
 def list_endpoints(cli: Cli) -> None:
-    """Show each endpoint with its backlog, circuit breaker and last error."""
+    """Show each webhook endpoint with its backlog, circuit breaker and last error."""
     with _manager(cli) as manager:
         rows = [{**asdict(status), "lag_s": round(status.lag_s, 1)} for status in manager.statuses()]
     columns = ["id", "url", "events", "enabled", "breaker", "pending", "failed", "lag_s", "last_error"]
@@ -74,12 +74,14 @@ def list_endpoints(cli: Cli) -> None:
 def update(
     cli: Cli,
     endpoint: EndpointId,
-    url: Annotated[str | None, typer.Option(help="new URL, which also receives the pending deliveries")] = None,
+    url: Annotated[
+        str | None, typer.Option(help="new URL of the webhook endpoint; pending webhooks are also sent to this URL")
+    ] = None,
     event: Annotated[list[str] | None, typer.Option(help=EVENT_HELP)] = None,
 ) -> None:
-    """Change an endpoint's URL or replace its event types."""
+    """Change a webhook endpoint's URL or replace its event types."""
     if not (url or event):
-        raise Usage("pass --url or --event")
+        raise Usage("nothing to update; pass --url or --event")
     with _manager(cli) as manager:
         manager.update(endpoint, url, event, actor=current_actor())
     cli.echo(f"updated endpoint {endpoint}")
@@ -97,12 +99,15 @@ def send_test(cli: Cli, endpoint: EndpointId) -> int:
 @command(app, "deliveries", data=True)
 def deliveries(
     cli: Cli,
-    endpoint: Annotated[int | None, typer.Argument(help="endpoint ID (default: all endpoints)")] = None,
-    state: Annotated[Literal["pending", "delivered", "failed"] | None, typer.Option(help="only this state")] = None,
-    order: Annotated[str | None, typer.Option(help="only the events of this order ID")] = None,
-    limit: Annotated[int, typer.Option(help="maximum number of deliveries", min=1, max=100_000)] = 50,
+    endpoint: Annotated[int | None, typer.Argument(help="webhook endpoint ID (default: all endpoints)")] = None,
+    state: Annotated[
+        Literal["pending", "delivered", "failed"] | None,
+        typer.Option(help="list only webhook deliveries in this state"),
+    ] = None,
+    order: Annotated[str | None, typer.Option(help="list only webhook deliveries for this order ID")] = None,
+    limit: Annotated[int, typer.Option(help="maximum number of webhook deliveries to list", min=1, max=100_000)] = 50,
 ) -> None:
-    """List deliveries, newest first. JSON output includes the request bodies."""
+    """List webhook deliveries, newest first. JSON output includes the request bodies."""
     with _manager(cli) as manager:
         found = manager.deliveries(endpoint, state=state, order_id=order, limit=limit)
     rows = (
@@ -121,7 +126,7 @@ def deliveries(
 def resend(
     cli: Cli, delivery: Annotated[list[int], typer.Argument(help="delivery IDs, as shown by `webhooks deliveries`")]
 ) -> None:
-    """Send deliveries again, with the same `webhook-id` and body."""
+    """Send webhooks again, with the same `webhook-id` header and body."""
     with _manager(cli) as manager:
         manager.resend(delivery, actor=current_actor())
     cli.echo(f"queued for the webhook sender: {', '.join(map(str, delivery))}")
@@ -131,9 +136,14 @@ def resend(
 def rotate_secret(
     cli: Cli,
     endpoint: EndpointId,
-    overlap_hours: Annotated[int, typer.Option(help="hours to also sign with the old secret", min=0, max=720)] = 24,
+    overlap_hours: Annotated[
+        int,
+        typer.Option(
+            help="number of hours during which webhooks are signed with both the old and the new secret", min=0, max=720
+        ),
+    ] = 24,
 ) -> None:
-    """Replace an endpoint's signing secret, and print the new one."""
+    """Replace a webhook endpoint's signing secret, and print the new one."""
     with _manager(cli) as manager:
         secret = manager.rotate_secret(endpoint, timedelta(hours=overlap_hours), actor=current_actor())
     cli.object({"id": endpoint, "secret": secret})
@@ -142,7 +152,7 @@ def rotate_secret(
 
 @command(app, "disable")
 def disable(cli: Cli, endpoint: EndpointId) -> None:
-    """Stop sending to an endpoint until it is enabled again. No events are lost."""
+    """Stop sending webhooks to an endpoint until it is enabled again. No events are lost."""
     with _manager(cli) as manager:
         manager.set_enabled(endpoint, enabled=False, actor=current_actor())
     cli.echo(f"disabled endpoint {endpoint}")
@@ -150,7 +160,7 @@ def disable(cli: Cli, endpoint: EndpointId) -> None:
 
 @command(app, "enable")
 def enable(cli: Cli, endpoint: EndpointId) -> None:
-    """Resume sending to an endpoint, starting with the events that it missed."""
+    """Resume sending webhooks to an endpoint, starting with the events that it missed."""
     with _manager(cli) as manager:
         manager.set_enabled(endpoint, enabled=True, actor=current_actor())
     cli.echo(f"enabled endpoint {endpoint}")
@@ -158,9 +168,12 @@ def enable(cli: Cli, endpoint: EndpointId) -> None:
 
 @command(app, "remove")
 def remove(
-    cli: Cli, endpoint: EndpointId, *, yes: Annotated[bool, typer.Option("--yes", help="confirm the removal")] = False
+    cli: Cli,
+    endpoint: EndpointId,
+    *,
+    yes: Annotated[bool, typer.Option("--yes", help="confirm that the webhook endpoint should be deleted")] = False,
 ) -> None:
-    """Delete an endpoint with its pending deliveries and history."""
+    """Delete a webhook endpoint with its pending deliveries and history."""
     if not yes:
         raise Usage(f"removing endpoint {endpoint} deletes its pending deliveries and history; pass --yes to confirm")
     with _manager(cli) as manager:

@@ -1,9 +1,7 @@
 """Write command output as tables, JSON or JSON Lines.
 
-Control and bidirectional characters are escaped, so untrusted text cannot move the cursor or forge a line. On a
-terminal, empty columns are omitted. Redirected tables have no borders or width limit.
-
-Rows are streamed (tables in blocks) to bound memory use.
+Control characters and Unicode text direction characters are escaped, so that untrusted text cannot manipulate the
+terminal. Rows are streamed to limit memory use.
 """
 
 import re
@@ -99,7 +97,11 @@ def _write(line: str) -> None:
 
 
 def _write_table(rows: Iterator[Row], columns: Sequence[str], empty: str) -> int:
-    """Write rows in blocks. A terminal gets a header per block; redirected output gets one, and columns only widen."""
+    """Write the rows in blocks of `_BLOCK_ROWS`.
+
+    On a terminal, each block has a header and omits its empty columns. Redirected output has one header and no borders
+    or width limit, and a later block can only widen the columns.
+    """
     widths = {column: len(_title(column)) for column in columns}
     count = 0
     while block := list(islice(rows, _BLOCK_ROWS)):

@@ -13,11 +13,17 @@ from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.parcels import Number, app
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
 
-Problem = Annotated[ParcelProblem | None, typer.Option(help="what happened, unless the carrier already reported it")]
-Affected = Annotated[
-    list[str] | None, typer.Option(help="the affected units, such as 2:1; by default the whole parcel")
+Problem = Annotated[
+    ParcelProblem | None,
+    typer.Option(help="what happened to the parcel; not needed if the carrier already reported the problem"),
 ]
-Restock = Annotated[bool, typer.Option("--restock", help="the goods are back at the warehouse: put them into stock")]
+Affected = Annotated[
+    list[str] | None,
+    typer.Option(help="lost, damaged or returned units: 2:1 is one unit of order line 2 (default: the whole parcel)"),
+]
+Restock = Annotated[
+    bool, typer.Option("--restock", help="add the parcel's goods to stock, because they are back at the warehouse")
+]
 
 
 @command(app, "reship")
@@ -37,7 +43,7 @@ def reship(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Send the goods of a lost, damaged or returned parcel again, in a linked order that is free of charge."""
+    """Send the goods of a lost, damaged or returned parcel again, as a free replacement order."""
     from orderwright.application.commands.claims import ResolveParcel
 
     request = ResolveParcel(

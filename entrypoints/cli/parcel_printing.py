@@ -14,9 +14,15 @@ from orderwright.entrypoints.cli.parcels import app
 if TYPE_CHECKING:
     from orderwright.application.printing.batch import PrintBatch
 
-Orders = Annotated[list[str] | None, typer.Argument(help="order IDs (default: the pick list)", metavar="[ORDER]...")]
+Orders = Annotated[
+    list[str] | None,
+    typer.Argument(help="IDs of the orders to print (default: all parcels on the pick list)", metavar="[ORDER]..."),
+]
 Parcels = Annotated[
-    list[str] | None, typer.Option(help="a parcel as ORDER/NUMBER, or its number if one order is given")
+    list[str] | None,
+    typer.Option(
+        help="parcel to print, such as SHOP-7/2; the parcel number alone is enough if you pass exactly one order ID"
+    ),
 ]
 Warehouse = Annotated[str | None, typer.Option(help="print only this warehouse's pick list")]
 File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
@@ -26,7 +32,7 @@ File = Annotated[Path | None, typer.Option(help="the file to write, or - for sta
 def labels(
     cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
 ) -> int:
-    """Save shipping labels as one printable file, and name the parcels that have none."""
+    """Save shipping labels as one printable file, and list the parcels that have no label."""
     return _save(cli, "labels", _build(cli, "labels", orders or [], parcel or [], warehouse), file)
 
 

@@ -109,18 +109,22 @@ def set_details(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     parcel: Number = None,
-    weight_g: Annotated[int | None, typer.Option(help="the weight in grams, including the packaging")] = None,
+    weight_g: Annotated[int | None, typer.Option(help="the parcel's weight in grams, including the packaging")] = None,
     size_cm: Annotated[
-        tuple[float, float, float] | None, typer.Option(help="the length, width and height", metavar="L W H")
+        tuple[float, float, float] | None,
+        typer.Option(help="the parcel's length, width and height in centimeters", metavar="L W H"),
     ] = None,
     customs: Annotated[
         list[str] | None,
-        typer.Option(help="LINE:HS_CODE:ORIGIN, such as 1:691200:PT; append :500 to declare 500 minor units each"),
+        typer.Option(
+            help="customs data for one order line, as LINE:HS_CODE:ORIGIN_COUNTRY, such as 1:691200:PT; append :500 "
+            "to declare a value of 500 minor currency units (such as cents) per item"
+        ),
     ] = None,
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Enter the data for a parcel's shipping label, and release the hold that asks for it."""
+    """Enter a parcel's weight, size or customs data. If the order is on hold because it lacks this data, release it."""
     from orderwright.application.commands.parcels import SetParcelDetails
     from orderwright.domain.shipping import CustomsEntry
 
@@ -152,7 +156,10 @@ def short(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Report units as missing and replan them. Also writes off all unallocated stock of their SKUs."""
+    """Report units as missing from the shelf, so that the order is allocated other stock.
+
+    This also writes off all unallocated stock of the missing SKUs at the parcel's warehouse.
+    """
     from orderwright.application.commands.parcels import ReportShortPick
 
     request = ReportShortPick(checked_id(order_id), parcel=parcel, lines=parse_lines(line) or (), additional=additional)

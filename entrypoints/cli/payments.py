@@ -38,7 +38,11 @@ def refund(  # noqa: PLR0913 - one parameter per option
         bool, typer.Option("--shipping", help="refund the shipping charge, alone or with --line")
     ] = False,
     amount: Annotated[
-        str | None, typer.Option(help="amount to refund: 5.00, or 500 in minor units", show_default=False)
+        str | None,
+        typer.Option(
+            help="amount to refund, as a decimal (5.00) or in minor currency units such as cents (500)",
+            show_default=False,
+        ),
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="refund the entire remaining paid amount")] = False,
     reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
@@ -46,7 +50,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Refund units, the shipping, an amount or everything. A worker calls the gateway and emails the customer."""
+    """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
     from orderwright.application.commands.payments import RefundOrder
     from orderwright.application.submission import parse_amount
 
@@ -71,7 +75,7 @@ def withdraw(
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Withdraw the part of a refund that the gateway has not paid."""
+    """Cancel the part of a refund that the payment gateway has not paid to the customer."""
     from orderwright.application.commands.payments import WithdrawRefund
 
     request = WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note))
@@ -88,7 +92,10 @@ def refund_failed(
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Record that a confirmed refund failed. The customer is still owed the money, so it becomes a dead letter."""
+    """Record that a refund failed after the payment gateway had confirmed it.
+
+    The customer is still owed the money, so the refund moves to the dead-letter queue.
+    """
     from orderwright.application.commands.payments import RecordRefundBounced
 
     request = RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code"))
@@ -97,7 +104,7 @@ def refund_failed(
 
 @command(app, "sync")
 def sync(cli: Cli, *, order_id: OrderId, key: Key = "", dry_run: DryRun = False) -> int:
-    """Have a worker record the captures, refunds and disputes that were made at the payment provider."""
+    """Have a worker record the captures, refunds and disputes that were made directly at the payment gateway."""
     from orderwright.application.commands.payments import SyncPayment
 
     return execute(cli, SyncPayment(checked_id(order_id)), key=key, dry_run=dry_run)

@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 WORKER_OPTIONS = {
     **GATEWAY_OPTIONS,
     "call_threads": setting(
-        "--threads", int, "concurrent calls per external service; adaptive if unset", "ORDERWRIGHT_CALL_THREADS"
+        "--threads",
+        int,
+        "maximum concurrent calls to each external service; adjusted automatically if not set",
+        "ORDERWRIGHT_CALL_THREADS",
     ),
     "batch": setting("--batch", int, "maximum number of orders per database write", "ORDERWRIGHT_BATCH"),
     "grace_s": setting(
@@ -33,12 +36,16 @@ WORKER_OPTIONS = {
 }
 Partitions = Annotated[
     int | None,
-    typer.Option(min=1, max=64, help="number of partitions to divide among all processes that run this command"),
+    typer.Option(
+        min=1,
+        max=64,
+        help="number of partitions to split the work into; all processes that run this command share the partitions",
+    ),
 ]
 WithParent = Annotated[bool, typer.Option("--with-parent", hidden=True, help="stop when standard input is closed")]
 
 
-class Role(Protocol):
+class BackgroundProcess(Protocol):
     """A long-running process. `run` blocks until `stop` is called, and returns False if shutdown timed out."""
 
     def run(self) -> bool | None: ...
@@ -46,18 +53,20 @@ class Role(Protocol):
     def stop(self) -> None: ...
 
 
-def serve(cli: Cli, name: str, create_role: "Callable[[Runtime, HeartbeatPort], Role]", *, with_parent: bool) -> int:
-    """Run a role until it stops, and return the exit code."""
+def serve(
+    cli: Cli, name: str, create_process: "Callable[[Runtime, HeartbeatPort], BackgroundProcess]", *, with_parent: bool
+) -> int:
+    """Run a background process until it stops, and return the exit code."""
     with stopping() as stopper:
         if with_parent:
             stop_with_parent()
         with cli.runtime() as runtime:
             heartbeat = runtime.heartbeat(name)
-            role = create_role(runtime, runtime.monitoring.serve_metrics(canonical_name(name), heartbeat))
+            process = create_process(runtime, runtime.monitoring.serve_metrics(canonical_name(name), heartbeat))
             stopper.on_stop(heartbeat.drain)
-            stopper.on_stop(role.stop)
+            stopper.on_stop(process.stop)
             with exit_on_thread_error():
-                finished = role.run()
+                finished = process.run()
     return FAILED if finished is False else 0
 
 
@@ -85,7 +94,7 @@ def worker(
 
 @command(app, "relay")
 def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
-    """Schedule retries and timers, and resend wake-ups for unclaimed jobs."""
+    """Notify the workers when retries and timers are due, and notify them again of jobs that no worker has claimed."""
     from orderwright.entrypoints.bootstrap import processes
 
     return serve(
@@ -98,7 +107,7 @@ def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = 
 
 @command(app, "projector")
 def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
-    """Keep the read models up to date."""
+    """Keep the read models (the tables that queries use) up to date with new events."""
     from orderwright.entrypoints.bootstrap import processes
 
     return serve(
@@ -124,7 +133,7 @@ def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
 
 @command(app, "dlq-consumer")
 def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
-    """Store the broker's dead letters in the database."""
+    """Move failed messages from the broker's dead-letter queue to the database."""
     from orderwright.entrypoints.bootstrap import processes
 
     return serve(

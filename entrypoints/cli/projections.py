@@ -1,4 +1,4 @@
-"""`orderwright projections`: monitor and partition projections, and compare, activate or roll back rebuilt tables."""
+"""`orderwright projections`: monitor and manage the projections that build read models from events."""
 
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any
@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.replay import run_replay, warn_if_unassigned
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Projections
 
-app = group("projections", "Monitor, compare, switch, roll back and partition projections.")
+app = group("projections", "Monitor and manage the projections that build read models from events.")
 
 COLUMNS = ["name", "state", "partitions", "wanted", "position", "head", "lag_events", "lag_s", "reason", "version"]
 POLL_INTERVAL_S = 0.1
@@ -43,7 +43,8 @@ def status(cli: Cli, names: Names = None) -> None:
             cli.echo(f"{line.name} is not being updated: {RESTART_ADVICE}")
         if line.build_version:
             cli.echo(
-                f"{line.name}: the rebuild for version {line.build_version} is at event log position {line.build_position}"
+                f"{line.name}: the rebuild for version {line.build_version} "
+                f"is at event log position {line.build_position}"
             )
         if line.state == "stopped":
             cli.echo(f"{line.name} stopped: {line.reason}\n{line.traceback}".rstrip())
@@ -57,9 +58,11 @@ def wait(
     position: Annotated[
         int | None, typer.Option(min=0, help="event log position to wait for (default: the newest event)")
     ] = None,
-    timeout: Annotated[float, typer.Option(min=0, max=86_400, help="seconds to wait")] = 30.0,
+    timeout: Annotated[
+        float, typer.Option(min=0, max=86_400, help="maximum number of seconds to wait for the projections")
+    ] = 30.0,
 ) -> None:
-    """Wait until projections have applied all events up to a position."""
+    """Wait until projections have applied all events up to a position in the event log."""
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         reached = projections.wait(names, position, timeout_s=timeout, configured=projections.configured_names())
@@ -76,7 +79,7 @@ def diff(
     name: Name,
     limit: Annotated[int, typer.Option(min=0, max=10_000, help="number of differing rows to show per table")] = 20,
 ) -> None:
-    """Compare the build from `replay --no-switch` with the live tables, at the same event position."""
+    """Compare the tables that `replay --no-switch` rebuilt with the tables in use, at the same event log position."""
     with cli.runtime() as runtime:
         tables = runtime.maintenance.projections().diff(name, limit=limit)
     cli.rows(
@@ -89,16 +92,20 @@ def diff(
 
 @command(app, "switch", data=True)
 def switch(cli: Cli, name: Name) -> int:
-    """Catch up the build from `replay --no-switch` and make it live atomically. The old tables are kept."""
+    """Update the tables that `replay --no-switch` rebuilt, and switch queries to them atomically.
+
+    The old tables are kept for `projections rollback`.
+    """
     with cli.runtime() as runtime:
         return run_replay(cli, runtime, [name], resume="required")
 
 
 @command(app, "rollback", data=True)
 def rollback(cli: Cli, name: Name) -> None:
-    """Restore the tables that the last switch replaced, and drop the current ones.
+    """Restore a projection's tables from before the last rebuild, and drop its current tables.
 
-    If this command runs with the earlier code, the tables catch up first. Otherwise they lag until a projector runs it.
+    If the previous version of the projection's code is installed, this command first applies newer events to the
+    restored tables. Otherwise the tables stay out of date until a projector runs that version.
     """
     with cli.runtime() as runtime:
         result = runtime.maintenance.projections().rollback(name)
@@ -136,14 +143,14 @@ def drop(
 @command(app, "partition", data=True)
 def partition(
     cli: Cli,
-    partitions: Annotated[int, typer.Argument(min=1, max=64, help="new number of partitions")],
+    partitions: Annotated[int, typer.Argument(min=1, max=64, help="new number of partitions for each projection")],
     names: Names = None,
     *,
     wait_s: Annotated[
         float, typer.Option("--wait", min=0, max=3600, help="seconds to wait for repartitioning to finish")
     ] = 0.0,
 ) -> int:
-    """Change the number of partitions that projectors share, without downtime.
+    """Change the number of partitions into which projector processes divide their work, without downtime.
 
     All partitions must first reach a common position (the barrier), so lagging projectors delay the change. The command
     is safe to repeat. Requesting the current number cancels a pending change.

@@ -34,7 +34,12 @@ def reconcile(
         ),
     ] = None,
     count: Annotated[
-        Path | None, typer.Option(help="counted stock to compare with: CSV of warehouse,sku,on_hand", exists=True)
+        Path | None,
+        typer.Option(
+            help="CSV file of a physical stock count to compare with the recorded stock; columns: warehouse, sku, "
+            "on_hand",
+            exists=True,
+        ),
     ] = None,
     timeout: Annotated[
         float, typer.Option(help="seconds before a pending payment request is reported as a mismatch", min=0)
@@ -54,7 +59,8 @@ def reconcile(
         use_api = settings.payment_service == "stripe" and not statement and (settings.stripe_secret_key or not count)
         if days and not use_api:
             raise typer.BadParameter(
-                "this option applies only to Stripe's API, without --statement", param_hint="--days"
+                "this option applies only when payments are read from Stripe's API, not from a --statement file",
+                param_hint="--days",
             )
         if use_api:
             money = _compare_provider(runtime, days, timedelta(seconds=timeout), summary_lines)

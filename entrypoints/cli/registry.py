@@ -47,7 +47,17 @@ __all__ = ["app"]
 PANELS = {
     "Try it": ("demo", "dev"),
     "Orders": ("submit", "orders", "attention", "parcels", "payments", "returns", "customers", "stock", "report"),
-    "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
+    "Processes": (
+        "worker",
+        "relay",
+        "projector",
+        "intake",
+        "dlq-consumer",
+        "webhook-sender",
+        "alerts",
+        "web",
+        "simulator",
+    ),
     "Operate": (
         "migrate",
         "doctor",

@@ -20,7 +20,9 @@ def replay(
     cli: Cli,
     names: Annotated[list[str] | None, typer.Argument(help="projection names (default: all)", metavar="NAME")] = None,
     *,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="show what would be rebuilt")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="list the read models that would be rebuilt, without changing them")
+    ] = False,
     verify: Annotated[
         bool, typer.Option("--verify", help="compare read models with the events, without rebuilding")
     ] = False,
@@ -37,7 +39,7 @@ def replay(
         bool, typer.Option("--restart", help="discard an earlier projection rebuild instead of resuming it")
     ] = False,
 ) -> int:
-    """Rebuild read models in shadow tables, and switch to them once they have caught up.
+    """Rebuild read models from the event log in new tables, and switch queries to those tables when they are ready.
 
     Readers see no change until the switch. A replay repeats no side effects, such as payments or emails. An
     interrupted replay resumes where it stopped, unless the projection's code has changed.
@@ -80,7 +82,7 @@ def run_replay(
     resume: Literal["if_possible", "never", "required"],
     build_only: bool = False,
 ) -> int:
-    """Build and switch, report each projection's outcome and next step, and return the exit code."""
+    """Run the replay, print each projection's outcome and the next step, and return the exit code."""
     projections = runtime.maintenance.projections()
     before = {line.name: line.version for line in projections.status()}
     with stopping() as stopper, progress("replaying events") as show:

@@ -1,4 +1,4 @@
-"""`orderwright report`: export payments, shipments, returns or stock movements for a range of days."""
+"""`orderwright report`: export payments, shipments or stock movements for a range of days."""
 
 import sys
 from datetime import UTC, datetime

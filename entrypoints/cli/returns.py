@@ -1,4 +1,4 @@
-"""`orderwright returns`: create, review, receive and settle returns."""
+"""`orderwright returns`: create and approve customer returns, receive the goods, and refund or exchange them."""
 
 from dataclasses import asdict
 from functools import partial
@@ -23,7 +23,7 @@ from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note,
 if TYPE_CHECKING:
     from orderwright.application.queries.returns import ReturnEntry
 
-app = group("returns", "Take goods back, and refund or exchange them.")
+app = group("returns", "Manage customer returns, and refund or exchange the returned goods.")
 
 Number = Annotated[int, typer.Argument(metavar="NUMBER", help="the return's number in `returns list`", min=1)]
 COLUMNS = ["order_id", "number", "status", "reason", "goods", "received", "refunded", "replacement_id", "created_at"]
@@ -37,7 +37,7 @@ def list_returns(
     status: Annotated[ReturnStatus | None, typer.Option(help="list only returns with this status")] = None,
     limit: Annotated[int, typer.Option(help="the maximum number of returns", min=1, max=100_000)] = 50,
 ) -> None:
-    """List returns and parcel claims, most recent first."""
+    """List customer returns and claims for lost, damaged or returned parcels, most recent first."""
     with cli.runtime() as runtime:
         query = runtime.queries.returns
         if order is None:
@@ -66,13 +66,17 @@ def create(  # noqa: PLR0913 - one parameter per option
         list[str] | None, typer.Option(help="units to return: 2:1 is one unit of order line 2; repeatable")
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="return all units that can be returned")] = False,
-    reason: Annotated[ReturnReason, typer.Option(help="the customer's reason")] = ReturnReason.OTHER,
-    requested: Annotated[bool, typer.Option("--requested", help="record a request that staff must approve")] = False,
+    reason: Annotated[ReturnReason, typer.Option(help="the customer's reason for the return")] = ReturnReason.OTHER,
+    requested: Annotated[
+        bool, typer.Option("--requested", help="create the return as a request that staff must approve later")
+    ] = False,
     label: Annotated[bool, typer.Option("--label", help="buy a prepaid return label")] = False,
     override_window: Annotated[
-        bool, typer.Option("--override-window", help="accept it although the return window has ended")
+        bool, typer.Option("--override-window", help="accept the return even if the return window has ended")
     ] = False,
-    warehouse: Annotated[str, typer.Option(help="where to send the goods; by default, where they shipped from")] = "",
+    warehouse: Annotated[
+        str, typer.Option(help="warehouse to return the goods to (default: the warehouse that shipped them)")
+    ] = "",
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,
@@ -142,7 +146,9 @@ def save_label(
     *,
     order_id: OrderId,
     number: Number,
-    path: Annotated[Path | None, typer.Option("--file", "--output", help="the file to write", dir_okay=False)] = None,
+    path: Annotated[
+        Path | None, typer.Option("--file", "--output", help="file to save the return label to", dir_okay=False)
+    ] = None,
 ) -> None:
     """Save a return's label as a printable file. It contains the customer's address."""
     from orderwright.entrypoints.bootstrap.api import api_backend
@@ -158,15 +164,25 @@ def receive(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     number: Number,
-    restock: Annotated[bool, typer.Option("--restock", help="put the units back into stock")] = False,
-    write_off: Annotated[bool, typer.Option("--write-off", help="record the units as unsellable")] = False,
+    restock: Annotated[bool, typer.Option("--restock", help="put the returned units back into stock")] = False,
+    write_off: Annotated[bool, typer.Option("--write-off", help="record the returned units as unsellable")] = False,
     line: Annotated[
-        list[str] | None, typer.Option(help="the units that arrived, such as 2:1; by default all outstanding units")
+        list[str] | None,
+        typer.Option(
+            help="returned units that arrived: 2:1 is one unit of order line 2 (default: all units that are still "
+            "expected)"
+        ),
     ] = None,
     damaged: Annotated[
-        list[str] | None, typer.Option(help="with --restock: arrived units to write off instead, such as 2:1")
+        list[str] | None,
+        typer.Option(
+            help="damaged units to write off while --restock restocks the others: 2:1 is one unit of order line 2"
+        ),
     ] = None,
-    warehouse: Annotated[str, typer.Option(help="where the goods arrived, if not at the return's warehouse")] = "",
+    warehouse: Annotated[
+        str,
+        typer.Option(help="warehouse that received the returned goods (default: the warehouse named in the return)"),
+    ] = "",
     refund: settlement.Refund = False,
     exchange: settlement.Exchange = False,
     no_refund: settlement.NoRefund = False,
@@ -180,11 +196,13 @@ def receive(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Record returned goods. With --refund, --exchange or --no-refund, also settle the return."""
+    """Record that returned goods have arrived. With --refund, --exchange or --no-refund, also complete the return."""
     from orderwright.application.commands.returns import ReceiveReturn
 
     if restock == write_off:
-        raise Usage("specify either --restock or --write-off; for a mix, use --restock with --damaged 2:1")
+        raise Usage(
+            "specify either --restock or --write-off; to write off only some units, use --restock with --damaged 2:1"
+        )
     build = partial(
         ReceiveReturn,
         number=number,
@@ -222,7 +240,7 @@ def settle(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Refund or exchange the units that have arrived. This ends the return."""
+    """Complete a return by refunding or exchanging the units that have arrived."""
     from orderwright.application.commands.returns import SettleReturn
 
     build = partial(

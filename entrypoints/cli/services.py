@@ -1,4 +1,4 @@
-"""`orderwright services`: print the HTTP API that a shop's own external service must implement, and test it."""
+"""`orderwright services`: test a custom payment, carrier, warehouse, email or risk service, or print its API spec."""
 
 import sys
 from dataclasses import asdict
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from orderwright.application.conformance import CheckResult
 
-app = group("services", "Run conformance checks on a custom service, or print its OpenAPI specification.")
+app = group("services", "Test a custom external service, such as a carrier, or print the API that it must implement.")
 
 Name = Literal["payment", "carrier", "warehouse", "mail", "risk"]
 
@@ -25,7 +25,10 @@ Name = Literal["payment", "carrier", "warehouse", "mail", "risk"]
 @command(app, "check", data=True, settings=GATEWAY_OPTIONS)
 def check(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
-    name: Annotated[Name, typer.Argument(help="payment, carrier, warehouse, mail or risk", show_default=False)],
+    name: Annotated[
+        Name,
+        typer.Argument(help="type of service to test: payment, carrier, warehouse, mail or risk", show_default=False),
+    ],
     service: Annotated[
         str, typer.Argument(help="external service to test: URL or package.module:factory (default: from the settings)")
     ] = "",

@@ -25,11 +25,16 @@ DIFF_COLUMNS = ["setting", "before", "after"]
 
 Expect = Annotated[
     int | None,
-    typer.Option("--expect", help="apply only if the settings are still at this version", min=0, show_default=False),
+    typer.Option(
+        "--expect", help="apply the change only if the settings are still at this version", min=0, show_default=False
+    ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="validate and show the change without storing it")]
 Version = Annotated[
-    int, typer.Argument(metavar="VERSION", help="version from `settings history`; 0 means no overrides", min=0)
+    int,
+    typer.Argument(
+        metavar="VERSION", help="settings version from `settings history`; 0 is the startup settings", min=0
+    ),
 ]
 
 
@@ -69,7 +74,8 @@ def set_values(
     assignments: Annotated[
         list[str],
         typer.Argument(
-            metavar="NAME=VALUE...", help="new values, such as paused=label,capture batch=100 rates.payment=20"
+            metavar="NAME=VALUE...",
+            help="settings to change, separated by spaces, such as `paused=label,capture batch=100 rates.payment=20`",
         ),
     ],
     reason: Reason,
@@ -93,13 +99,18 @@ def set_values(
 @command(app, "unset", data=True)
 def unset(
     cli: Cli,
-    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="setting names, such as paused rates.payment")],
+    names: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="NAME...", help="settings to reset, separated by spaces, such as `paused rates.payment`"
+        ),
+    ],
     reason: Reason,
     expect: Expect = None,
     *,
     dry_run: DryRun = False,
 ) -> None:
-    """Remove overrides, so that each process uses its startup configuration again."""
+    """Remove values set with `settings set`, so that each process uses its startup configuration again."""
     from orderwright.application.settings.editor import remove
 
     def edit(values: Any) -> Any:  # noqa: ANN401 - a JSON document
@@ -112,7 +123,7 @@ def unset(
 
 @command(app, "rollback", data=True)
 def rollback(cli: Cli, version: Version, reason: Reason, expect: Expect = None, *, dry_run: DryRun = False) -> None:
-    """Restore the values of an earlier version, as a new version."""
+    """Restore the settings of an earlier version. The rollback is recorded as a new version."""
     with cli.runtime() as runtime:
         old = runtime.live_settings.editor().at(version)
     _change(cli, lambda _: old.values, reason, expect, dry_run=dry_run)
@@ -155,7 +166,7 @@ def diff(
         int | None, typer.Argument(metavar="[V2]", help="settings version to compare to (default: current)", min=0)
     ] = None,
 ) -> None:
-    """Compare two versions. Without arguments, show the current overrides."""
+    """Compare two versions of the settings. Without arguments, show the values that override the startup settings."""
     from orderwright.application.settings.editor import differences
 
     with cli.runtime() as runtime:
@@ -172,7 +183,7 @@ def watch(
         int | None, typer.Option("--until", help="exit once the settings reach this version", min=1)
     ] = None,
 ) -> None:
-    """Print the current version and each later change, until Ctrl-C."""
+    """Print the current settings version and each later change, until Ctrl-C."""
     from orderwright.entrypoints.cli.output import to_json
 
     with cli.runtime() as runtime:

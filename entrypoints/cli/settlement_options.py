@@ -18,17 +18,37 @@ if TYPE_CHECKING:
     from orderwright.domain.values import Address
 
 Refund = Annotated[bool, typer.Option("--refund", help="refund what the customer paid for the units")]
-Exchange = Annotated[bool, typer.Option("--exchange", help="send replacements in a linked order, free of charge")]
-NoRefund = Annotated[bool, typer.Option("--no-refund", help="settle without a refund or a replacement")]
-Fee = Annotated[str | None, typer.Option(help="amount to withhold from the refund: 5.00, or 500 in minor units")]
+Exchange = Annotated[bool, typer.Option("--exchange", help="send the customer replacement goods in a new, free order")]
+NoRefund = Annotated[bool, typer.Option("--no-refund", help="give the customer neither a refund nor a replacement")]
+Fee = Annotated[
+    str | None,
+    typer.Option(
+        help="fee to withhold from the refund, as a decimal (5.00) or in minor currency units such as cents (500)"
+    ),
+]
 Shipping = Annotated[bool, typer.Option("--shipping", help="also refund the shipping charge")]
 Skus = Annotated[
-    list[str] | None, typer.Option("--sku", help="another SKU to send: 2:CUP-L replaces order line 2; repeatable")
+    list[str] | None,
+    typer.Option(
+        "--sku",
+        help="send a different product as the replacement: 2:CUP-L sends SKU CUP-L for order line 2; repeatable",
+    ),
 ]
-ShipTo = Annotated[Path | None, typer.Option(help="JSON file with the replacement's address; - is standard input")]
-ReplacementId = Annotated[str, typer.Option(help="the replacement's order ID; by default ORDER-R1 for return 1")]
+ShipTo = Annotated[
+    Path | None, typer.Option(help="JSON file with the replacement order's shipping address; - is standard input")
+]
+ReplacementId = Annotated[
+    str,
+    typer.Option(
+        help="ID for the replacement order (default: the original order ID plus the return number, such as SHOP-7-R1)"
+    ),
+]
 Earlier = Annotated[
-    EarlierRefunds | None, typer.Option(help="deduct if the order's earlier refunds were for these goods, else ignore")
+    EarlierRefunds | None,
+    typer.Option(
+        help="how to treat the order's earlier refunds: `deduct` if they were for the same goods, `ignore` if they "
+        "were for something else"
+    ),
 ]
 
 

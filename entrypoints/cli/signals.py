@@ -1,11 +1,4 @@
-"""Graceful shutdown: the first SIGTERM or SIGINT requests a stop, and the second exits immediately.
-
-A Python signal handler interrupts the main thread, so taking a lock in it can deadlock. The handlers are therefore
-empty, and a thread reads the signal numbers from the interpreter's wakeup socket.
-
-A second thread runs the stop callbacks and logs, so that a blocked log cannot delay the second signal. Both threads
-start up front, because the process may later reach its thread limit.
-"""
+"""Graceful shutdown: the first SIGTERM or SIGINT requests a stop, and the second exits immediately."""
 
 import os
 import signal
@@ -54,7 +47,14 @@ class Stopper:
 
 @contextmanager
 def stopping() -> Iterator[Stopper]:
-    """Yield a `Stopper` that the first signal sets. A second signal exits the process."""
+    """Yield a `Stopper` that the first signal sets. A second signal exits the process.
+
+    A Python signal handler interrupts the main thread, so taking a lock in it can deadlock. The handlers are therefore
+    empty, and a thread reads the signal numbers from the interpreter's wakeup socket.
+
+    A second thread runs the stop callbacks and writes the log line, so that blocked logging cannot delay the second
+    signal. Both threads start immediately, because the process may later reach its thread limit.
+    """
     stopper = Stopper()
     reader, writer = socket.socketpair()
     writer.setblocking(False)

@@ -20,11 +20,16 @@ if TYPE_CHECKING:
 @command(app, "simulator")
 def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     cli: Cli,
-    ledger: Annotated[Path | None, typer.Option(help="SQLite ledger file (default: ledger.db in --data-dir)")] = None,
+    ledger: Annotated[
+        Path | None,
+        typer.Option(
+            help="SQLite file in which the fake services record their operations (default: ledger.db in --data-dir)"
+        ),
+    ] = None,
     host: Annotated[str, typer.Option(help="address to listen on; there is no authentication")] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 0,
     port_file: Annotated[Path | None, typer.Option(help="file to write the port to once listening")] = None,
-    seed: Annotated[int, typer.Option(help="random seed")] = 0,
+    seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
     latency_ms: Annotated[int | None, typer.Option(help="fixed response delay in milliseconds", min=0)] = None,
     behaviour: Annotated[str, typer.Option(help="simulator settings as JSON; GET /control lists the fields")] = "{}",
     *,
@@ -33,7 +38,7 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     ] = False,
     with_parent: WithParent = False,
 ) -> None:
-    """Simulate the payment, carrier, warehouse, email and risk services over HTTP, with an independent ledger."""
+    """Serve fake payment, carrier, warehouse, email and risk services over HTTP. They record every operation."""
     cli.start_logging()
     _check_host(host, exposed=exposed)
     _require_httptools()

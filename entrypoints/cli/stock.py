@@ -33,7 +33,7 @@ Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omi
 
 
 def _units(text: str) -> int:
-    """Parse a quantity by the rules for files. The default parser reads `1.000` as 1."""
+    """Parse a quantity with the same rules as in CSV files. The default parser reads `1.000` as 1."""
     try:
         return parse_units(text, "it", signed=True)
     except CommandRefused as error:
@@ -55,13 +55,19 @@ def receive(  # noqa: PLR0913 - one parameter per option
     quantity: Annotated[
         int | None, typer.Argument(parser=_received_units, metavar="QUANTITY", help="number of units received")
     ] = None,
-    delivery: Annotated[str, typer.Option(help="the delivery's ID; each delivery is counted once")],
-    file: Annotated[Path | None, typer.Option(help="CSV with warehouse, sku, quantity", exists=True)] = None,
+    delivery: Annotated[
+        str, typer.Option(help="ID of the incoming stock delivery; repeating an ID does not add the same stock twice")
+    ],
+    file: Annotated[
+        Path | None,
+        typer.Option(help="CSV file of received stock, with the columns warehouse, sku and quantity", exists=True),
+    ] = None,
     dry_run: DryRun = False,
 ) -> int:
-    """Record that goods have arrived. Repeating it with the same delivery ID books only what is missing.
+    """Add delivered goods to stock. Repeating the command with the same delivery ID adds only SKUs not yet recorded.
 
-    A file is booked as a whole, so that each waiting order is planned once. Over 10,000 SKUs are booked in parts.
+    All rows of a file are recorded together, so that each backordered order is allocated its stock in one step. A file
+    with more than 10,000 SKUs is recorded in several batches.
     """
     from orderwright.application.commands.stock import ReceiveStock
 
@@ -82,7 +88,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
             f"{len(orders)} waiting order(s) get this stock in {window_s:g} s, "
-            "so that further receipts can ship in the same parcel (consolidation_window_s)"
+            "so that other stock received by then can ship in the same parcel (setting consolidation_window_s)"
         )
     return OK
 
@@ -127,12 +133,18 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     ] = None,
     reason: Reason = "",
     file: Annotated[
-        Path | None, typer.Option(help="CSV with warehouse, sku, quantity, and reason", exists=True)
+        Path | None,
+        typer.Option(
+            help="CSV file of stock corrections, with the columns warehouse, sku, quantity and reason", exists=True
+        ),
     ] = None,
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Correct the stock by the units lost or found. If allocated units are lost, the newest orders are replanned."""
+    """Correct a stock level by the number of units lost or found.
+
+    If the lost units were allocated to orders, the newest of those orders go through stock allocation again.
+    """
     from orderwright.application.commands.stock import AdjustStock
 
     if key:
@@ -156,7 +168,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             return report(cli, f"{sku} at {warehouse}", adjust_row(row), dry_run=dry_run)
         _reject_arguments(warehouse, sku, quantity)
         rows = _merge_rows(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
-        for row in rows:  # before anything is booked
+        for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
         _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
         return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
@@ -174,7 +186,7 @@ def _reject_arguments(*arguments: object) -> None:
 
 
 def _read(cli: Cli, table: StockTable) -> list[StockRow]:
-    """Read and check the whole file before any row is booked."""
+    """Read and check the whole file before any row is recorded."""
     rows = list(table)
     for remark in table.warnings:
         cli.echo(remark)

@@ -1,4 +1,4 @@
-"""`orderwright submit`: submit JSON orders or a shop's export from a file or standard input."""
+"""`orderwright submit`: submit orders from a JSON file, a shop platform's export file or standard input."""
 
 import fcntl
 import os
@@ -48,7 +48,8 @@ def submit(  # noqa: PLR0913 - one argument per option
     file: Annotated[
         str,
         typer.Argument(
-            help="JSON orders, a Shopify, WooCommerce or Amazon export, or CSV or XLSX with --mapping; - is standard input",
+            help="order file: JSON, an export from Shopify, WooCommerce or Amazon, or any CSV or XLSX file with "
+            "--mapping; - is standard input",
             metavar="FILE|-",
         ),
     ],
@@ -62,7 +63,9 @@ def submit(  # noqa: PLR0913 - one argument per option
     id_prefix: IdPrefix = "",
     sku_from_name: SkuFromName = False,
     include_unpaid: IncludeUnpaid = False,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="show how the file is understood; store nothing")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="validate the file and preview the parsed orders, without submitting them")
+    ] = False,
 ) -> int:
     """Submit orders from a file. Safe to repeat, because orders are deduplicated by ID.
 

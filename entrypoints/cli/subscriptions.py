@@ -16,7 +16,7 @@ COLUMNS = ["name", "position", "lag", "oldest_unread", "consumer", "error"]
 
 @command(app, "list", data=True)
 def list_subscriptions(cli: Cli) -> None:
-    """Show each subscription's checkpoint, lag in positions, active consumer and handler error."""
+    """Show each subscription's position in the event log, how far behind it is, its consumer and any handler error."""
     from orderwright.application.feed.subscriptions import lease_name
 
     with cli.runtime() as runtime:
@@ -31,7 +31,7 @@ def delete(
     cli: Cli,
     name: Annotated[str, typer.Argument(help="subscription name")],
     *,
-    yes: Annotated[bool, typer.Option("--yes", help="confirm the deletion")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="confirm that the subscription should be deleted")] = False,
 ) -> None:
     """Delete a subscription and its checkpoint. Stop its consumers first."""
     from orderwright.application.feed.subscriptions import delete_subscription

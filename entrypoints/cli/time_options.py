@@ -13,7 +13,9 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 AsOfOption = Annotated[
     str | None,
     typer.Option(
-        "--as-of", metavar="TIME|POSITION", help="show the state at an event position, a time, or the end of a date"
+        "--as-of",
+        metavar="TIME|POSITION",
+        help="show the past state at this event log position or time; a date means the end of that day",
     ),
 ]
 

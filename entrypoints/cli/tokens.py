@@ -17,15 +17,20 @@ if TYPE_CHECKING:
 
 app = group("tokens", "Manage the bearer tokens of the HTTP API.")
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="the token's name; its changes are recorded as api:NAME")]
-SCOPE_HELP = f"a permission; repeat for several: {', '.join(Scope)}"
+Name = Annotated[
+    str,
+    typer.Argument(
+        metavar="NAME", help="name of the API token; changes made with the token are attributed to api:NAME"
+    ),
+]
+SCOPE_HELP = f"permission to give the API token (repeatable): {', '.join(Scope)}"
 
 
 @command(app, "create")
 def create(
     cli: Cli, name: Name, scopes: Annotated[list[Scope], typer.Option("--scope", metavar="SCOPE", help=SCOPE_HELP)]
 ) -> None:
-    """Create a token and print it. It cannot be shown again."""
+    """Create an API token and print it. The token cannot be shown again."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", name):
         raise Usage("NAME must consist of 1 to 64 letters, digits or . _ - and start with a letter or digit")
     with cli.runtime() as runtime:
@@ -35,7 +40,7 @@ def create(
 
 @command(app, "list", data=True)
 def list_tokens(cli: Cli) -> None:
-    """List tokens with their scopes and last use."""
+    """List API tokens with their scopes and last use."""
     with cli.runtime() as runtime:
         rows = [token._asdict() for token in _tokens(runtime).all()]
     columns = ["name", "scopes", "created_at", "last_used_at", "revoked_at"]
@@ -44,7 +49,7 @@ def list_tokens(cli: Cli) -> None:
 
 @command(app, "revoke")
 def revoke(cli: Cli, name: Name) -> None:
-    """Revoke a token. The API refuses its next request."""
+    """Revoke an API token. The API rejects all further requests that use the token."""
     with cli.runtime() as runtime:
         _tokens(runtime).revoke(name, actor=current_actor())
     cli.echo(f"revoked token {name}")

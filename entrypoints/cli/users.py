@@ -21,8 +21,9 @@ app = group("users", "Manage dashboard users and their roles.")
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="username; recorded with every change that the user makes")]
 ROLE_HELP = (
-    "dashboard role. look: read-only, without personal data; operate: also personal data and actions; "
-    "administer: also bulk actions and the audit log"
+    "dashboard role: `look` can view everything except personal data; `operate` can also view personal data and"
+    " make changes; "
+    "`administer` can also run bulk actions, change settings and view the audit log"
 )
 RoleOption = Annotated[Role, typer.Option("--role", help=ROLE_HELP)]
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}")
@@ -34,9 +35,14 @@ def add(
     name: Name,
     role: RoleOption = Role.LOOK,
     *,
-    no_password: Annotated[bool, typer.Option("--no-password", help="authenticate through a reverse proxy")] = False,
+    no_password: Annotated[
+        bool,
+        typer.Option(
+            "--no-password", help="create the user without a password, because a reverse proxy authenticates the user"
+        ),
+    ] = False,
 ) -> None:
-    """Add a user. Prompts for the password, or reads it from standard input."""
+    """Add a dashboard user. Prompts for the password, or reads it from standard input."""
     if not _NAME.fullmatch(name):
         raise Usage("NAME must consist of 1 to 64 letters, digits or . _ @ - and start with a letter or digit")
     password = None if no_password else _read_password_hash(name)
@@ -111,7 +117,7 @@ def _read_password_hash(name: str) -> str:
     try:
         from orderwright.entrypoints.web.dashboard.passwords import hash_password
     except ModuleNotFoundError as missing:
-        raise Usage(f"passwords need {missing.name}: pip install 'orderwright[web]'") from None
+        raise Usage(f"password hashing requires the package {missing.name}: pip install 'orderwright[web]'") from None
     if sys.stdin.isatty():
         plaintext = typer.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
     else:

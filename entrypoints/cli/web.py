@@ -11,7 +11,7 @@ from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.process_commands import WORKER_OPTIONS, Role, WithParent, serve
+from orderwright.entrypoints.cli.process_commands import WORKER_OPTIONS, BackgroundProcess, WithParent, serve
 
 if TYPE_CHECKING:
     from orderwright.application.support.heartbeat_probes import HeartbeatPort
@@ -40,7 +40,7 @@ def web(
     require_web_extra()
     from orderwright.entrypoints.web.dashboard.auth import is_loopback
     from orderwright.entrypoints.web.server import Address
-    from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, web_role
+    from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, build_web_process
 
     available = {canonical_name(name): name for name in MOUNT_FACTORIES}
     requested = dict.fromkeys(canonical_name(name.strip()) for name in components.split(",") if name.strip())
@@ -49,20 +49,20 @@ def web(
     names = [available[name] for name in requested]
     address = Address(host=host, port=port, port_file=port_file)
 
-    def create_role(runtime: "Runtime", heartbeat: "HeartbeatPort") -> Role:
-        role = web_role(runtime, names, address, heartbeat=heartbeat)
-        for url in role.startup_links():
+    def create_process(runtime: "Runtime", heartbeat: "HeartbeatPort") -> BackgroundProcess:
+        process = build_web_process(runtime, names, address, heartbeat=heartbeat)
+        for url in process.startup_links():
             cli.echo(f"dashboard URL: {url}")
             if not is_loopback(host):
                 cli.echo(EXPOSURE_WARNING)
         if "api" in names:
             tune_gc()  # for large batches of orders
-            cli.echo(f"HTTP API: /api/v1 on port {role.port}; create a token with `orderwright tokens create`")
+            cli.echo(f"HTTP API: /api/v1 on port {process.port}; create a token with `orderwright tokens create`")
             if not is_loopback(host):
                 cli.echo("warning: API tokens are sent unencrypted unless a reverse proxy provides TLS")
-        return role
+        return process
 
-    return serve(cli, "web", create_role, with_parent=with_parent)
+    return serve(cli, "web", create_process, with_parent=with_parent)
 
 
 def has_web_extra() -> bool:

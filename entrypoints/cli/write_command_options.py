@@ -30,7 +30,7 @@ DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without
 
 
 def checked_id(text: str, name: str = "ORDER") -> str:
-    """Return an ID as the shop spells it. Raises `Usage` if it is malformed."""
+    """Validate an ID and return it without the storage encoding. Raises `Usage` if it is malformed."""
     return decode_id(parse_id(text, name))
 
 

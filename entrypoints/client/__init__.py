@@ -1,1 +1,1 @@
-"""The Python client API: submit orders, and run commands on orders and stock."""
+"""The Python client library: submit, read and change orders, manage stock, and subscribe to events."""

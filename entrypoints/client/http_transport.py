@@ -1,4 +1,4 @@
-"""The `Client` transport that calls the HTTP API."""
+"""Send the Python client's requests to the HTTP API."""
 
 import time
 from urllib.parse import urlencode
@@ -19,11 +19,16 @@ MAX_IDLE_CONNECTIONS = 16
 
 
 class HttpTransport:
-    """Reuses connections and follows no redirects. It repeats a request only after status 429, which has no effect."""
+    """Reuses connections and follows no redirects.
+
+    The transport retries only after status 429, because a rate-limited request has had no effect.
+    """
 
     def __init__(self, url: str, token: str) -> None:
         if not (token and token.isascii() and token.isprintable()):
-            raise Misconfigured("the HTTP API needs a token: pass token=..., from `orderwright tokens create`")
+            raise Misconfigured(
+                "the HTTP API needs a token: create one with `orderwright tokens create` and pass it as token=..."
+            )
         try:
             self._prefix = (urllib3.util.parse_url(url).path or "").rstrip("/").removesuffix(BASE_PATH) + BASE_PATH
             self._pool = urllib3.connection_from_url(url, maxsize=MAX_IDLE_CONNECTIONS, retries=False)

@@ -208,7 +208,9 @@ class OrderDesk:
         return self.execute(command, key=key).applied
 
     def short(self, order_id: str, parcel: int, lines: Lines, *, additional: bool = False, key: str = "") -> bool:
-        """Report a short pick. Replans the missing units and writes off all unallocated stock of their SKUs.
+        """Report units as missing from the shelf, so that the order is allocated other stock.
+
+        This also writes off all unallocated stock of the missing SKUs at the parcel's warehouse.
 
         Args:
             order_id: The shop's order ID.

@@ -1,4 +1,4 @@
-"""The `Client` transport that runs API operations in the caller's process, directly on the database."""
+"""Execute the Python client's requests directly against PostgreSQL, without an HTTP server."""
 
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait

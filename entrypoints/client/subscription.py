@@ -1,4 +1,4 @@
-"""Call a Python function for each new event."""
+"""Subscribe to the event log from a Python program, and call a handler function for each new event."""
 
 import logging
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""Choose the transport of a `Client` from its URL and the settings."""
+"""Decide from the URL and the settings whether the Python client uses the HTTP API or connects to PostgreSQL."""
 
 import logging
 from typing import TYPE_CHECKING

@@ -1,6 +1,6 @@
-"""Transports for `OrderProducer`: direct database writes, or request and reply over the message broker.
+"""Send the orders that an `OrderProducer` submits, either directly to the database or through the message broker.
 
-Both return one outcome per order, or raise an error after which resubmitting is safe. Every wait has a timeout.
+Both transports return one result per order. After an error or a timeout, submitting the orders again is safe.
 """
 
 import threading

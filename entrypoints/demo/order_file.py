@@ -1,4 +1,4 @@
-"""`orderwright demo --orders`: process the user's own orders with invented stock and simulated services."""
+"""`orderwright demo --orders`: process the user's own orders with generated stock and fake external services."""
 
 import json
 import time
@@ -32,7 +32,7 @@ MAX_ORDERS = 2_000
 
 
 class OrderFileDemo(DemoRun):
-    """The services still lose responses, but no order is declined, cancelled or refunded."""
+    """A demo of the user's orders. Fake services drop responses, but no order is declined, cancelled or refunded."""
 
     behaviour = json.dumps({k: v for k, v in json.loads(scenario.BEHAVIOUR).items() if not k.endswith("_share")})
 

@@ -1,4 +1,4 @@
-"""Simulated buyers, a clerk and suppliers for the demo. They run the same commands as real operators."""
+"""Simulate customers, shop staff and suppliers in the demo, using the same commands as real operators."""
 
 from collections.abc import Iterable
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""The object that the pytest fixture `orderwright_pipeline` provides."""
+"""A test helper that runs the order pipeline with fake services. The `orderwright_pipeline` fixture returns it."""
 
 from time import monotonic
 from typing import TYPE_CHECKING

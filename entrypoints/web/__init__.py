@@ -1,4 +1,4 @@
-"""The HTTP server for the admin dashboard and incoming webhooks.
+"""The HTTP server for the API, the admin dashboard, incoming webhooks and Prometheus metrics.
 
-Expose only the webhook endpoints to the internet; keep the dashboard on a private network.
+The webhook endpoints must be reachable from the internet. Keep the dashboard on a private network.
 """

@@ -2,7 +2,7 @@
 
 It uses waitress, which is synchronous, threaded and has no dependencies. One event loop reads all requests and passes
 only complete ones to the threads, so a slow client occupies a socket but no thread. This module adds a timeout for
-receiving a request, and draining on shutdown.
+receiving a request, and lets requests in progress finish at shutdown.
 """
 
 import json

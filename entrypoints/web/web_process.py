@@ -1,6 +1,6 @@
 """The web server process, which serves the HTTP API, the dashboard, incoming webhooks and metrics.
 
-The `--serve` option selects which of them to load. No URL can reach one that is not selected.
+The `--serve` option selects which of these applications to load. The others are not reachable.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -78,7 +78,7 @@ MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
 }
 
 
-class WebRole:
+class WebProcess:
     """The server and its background tasks. `run` serves until `stop` and returns whether all requests finished."""
 
     def __init__(self, mounts: Sequence[Mount], address: Address, *, grace_s: float, heartbeat: HeartbeatPort) -> None:
@@ -116,10 +116,12 @@ class WebRole:
         return all(task.is_ready() for task in self._tasks)
 
 
-def web_role(runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort) -> WebRole:
-    """Create the role for the named applications. Raise `Misconfigured` if one cannot be served."""
+def build_web_process(
+    runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort
+) -> WebProcess:
+    """Create the web process for the named applications. Raise `Misconfigured` if one cannot be served."""
     mounts = [MOUNT_FACTORIES[name](runtime) for name in names]
-    return WebRole(mounts, address, grace_s=runtime.settings.grace_s, heartbeat=heartbeat)
+    return WebProcess(mounts, address, grace_s=runtime.settings.grace_s, heartbeat=heartbeat)
 
 
 def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> "WSGIApplication":

@@ -1,1 +1,1 @@
-"""The HTTP API: a WSGI application and an OpenAPI document for the operations in `application/api`."""
+"""The HTTP API: its WSGI application and its OpenAPI document."""

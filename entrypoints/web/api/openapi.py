@@ -1,4 +1,4 @@
-"""Generate the OpenAPI 3.1 document from the table of operations."""
+"""Generate the OpenAPI 3.1 document that describes the HTTP API."""
 
 import inspect
 import re

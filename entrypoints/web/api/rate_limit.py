@@ -6,7 +6,7 @@ from time import monotonic
 
 
 class RateLimit:
-    """A token bucket per caller, which holds the requests of one second. Thread-safe."""
+    """A thread-safe token bucket per caller. Each bucket allows a burst of `per_second` requests."""
 
     def __init__(self, per_second: int, clock: Callable[[], float] = monotonic) -> None:
         self.per_second = per_second

@@ -14,7 +14,7 @@ from werkzeug.utils import redirect
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
 from orderwright.entrypoints.web.dashboard import rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
-from orderwright.entrypoints.web.dashboard.dependencies import PageContext
+from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
 from orderwright.entrypoints.web.dashboard.forms import field_errors
 from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
@@ -52,7 +52,7 @@ class Dashboard:
     """Thread-safe WSGI application. It connects to the database on first use."""
 
     def __init__(self, runtime: "Runtime") -> None:
-        self._services = PageContext(runtime)
+        self._services = DashboardServices(runtime)
 
     @cached_property
     def _authenticator(self) -> Authenticator:

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
 
 
-class PageContext:
-    """Shared by all request threads."""
+class DashboardServices:
+    """The application services that all request threads share."""
 
     def __init__(self, runtime: "Runtime") -> None:
         self.runtime = runtime

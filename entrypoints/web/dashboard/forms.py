@@ -1,4 +1,4 @@
-"""Parse form fields. Each function raises `CommandRefused` with the field and the problem."""
+"""Parse and validate dashboard form fields. An invalid value raises an error that names the field and the problem."""
 
 import re
 from collections.abc import Iterator

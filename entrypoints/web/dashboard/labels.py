@@ -1,4 +1,4 @@
-"""Display labels for the dashboard."""
+"""The text and badge colors that the dashboard shows for statuses, events, form fields and navigation links."""
 
 import re
 from collections.abc import Mapping
@@ -129,7 +129,7 @@ def status(name: str) -> str:
 
 
 def email_description(part: int, ordinal: int) -> str:  # noqa: PLR0911 - one case per email
-    """Describe the customer email that a notify run sent."""
+    """Describe the customer email that a `notify` job sent."""
     match ordinal:
         case Template.SHIPPED:
             return f"parcel {part} shipped"

@@ -1,4 +1,4 @@
-"""The order page's price breakdown and payment records, in minor units."""
+"""Compute the price breakdown and payment list for the dashboard's order page, in minor units such as cents."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Dashboard action that enters the weight, size and customs data for a parcel's shipping label."""
+"""Handle the dashboard form in which staff enter a parcel's weight, size and customs data for its shipping label."""
 
 import re
 
@@ -12,7 +12,7 @@ _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
 
 
 def submit(context: RequestContext, number: int, order_id: str) -> ViewResult:
-    """Save the entered values and release the hold that asks for them."""
+    """Save the entered values. If the order is on hold because they were missing, release the hold."""
     form = {name: text.strip() for name, text in context.request.form.items() if text.strip()}
     size = re.fullmatch(r"\s*[xX]\s*".join([_LENGTH] * 3), form.get("size_cm", ""))
     if "size_cm" in form and not size:

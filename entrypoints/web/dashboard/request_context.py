@@ -1,4 +1,4 @@
-"""The argument and result types of dashboard views."""
+"""The request context that each dashboard view receives, and the page and redirect types that views return."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -7,7 +7,7 @@ from typing import Any
 from werkzeug import Request, Response
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.dependencies import PageContext
+from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 
@@ -17,7 +17,7 @@ class RequestContext:
 
     request: Request
     user: CurrentUser
-    services: PageContext
+    services: DashboardServices
 
     def has_role(self, role: Role) -> bool:
         """Return whether the user's role includes `role`."""

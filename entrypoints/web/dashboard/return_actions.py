@@ -121,7 +121,7 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
     request = context.request
     form = {name: text.strip() for name, text in request.form.items() if text.strip()}
     if "resolution" not in form:
-        raise CommandRefused("choose what the customer gets", field="resolution")
+        raise CommandRefused("choose what the customer gets, such as a refund or a replacement", field="resolution")
     currency = context.services.handler.currency(parse_id(order_id))
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),

@@ -1,4 +1,4 @@
-"""The dashboard's list of returns, and the forms that `return_actions` handles."""
+"""Dashboard pages that list customer returns and show the forms for processing them."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""Stock levels, and the forms that receive and adjust stock."""
+"""Dashboard views that list stock levels, record incoming stock and correct stock counts."""
 
 from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.domain.errors import CommandRefused
@@ -33,7 +33,7 @@ def change_form(name: str, context: RequestContext) -> Page:
 
 
 def receive(context: RequestContext) -> ViewResult:
-    """Book delivered units, once per delivery ID."""
+    """Add delivered units to stock, once per delivery ID."""
     command = ReceiveStock(*_item(context), delivery=context.request.form.get("delivery", "").strip())
     return _confirm(context, command, f"Delivery {command.delivery}", "Stock received.")
 

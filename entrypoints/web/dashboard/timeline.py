@@ -1,4 +1,4 @@
-"""The rows of an order's timeline, with the duration of each step."""
+"""Build the event timeline on the dashboard's order page, with the duration of each step."""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta

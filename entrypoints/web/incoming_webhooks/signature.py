@@ -1,9 +1,4 @@
-"""Verify webhook signatures: HMAC-SHA256 over timestamp and raw body, as in docs.stripe.com/webhooks.
-
-    t=1767225600,v1=<hex>[,v1=<hex> ...]         v1 = HMAC(secret, "1767225600." + body)
-
-During secret rotation, both sides may use several secrets. Other header elements are ignored.
-"""
+"""Verify the HMAC-SHA256 signatures of incoming webhooks."""
 
 import hmac
 import unicodedata
@@ -20,7 +15,14 @@ class InvalidSignature(OrderwrightError):
 
 
 def verify_signature(header: str, body: bytes, secrets: Iterable[str], now: float) -> str:
-    """Return the matching signature, or raise `InvalidSignature`."""
+    """Return the matching signature, or raise `InvalidSignature`.
+
+    The header has Stripe's format (docs.stripe.com/webhooks). Elements other than `t` and `v1` are ignored:
+
+        t=1767225600,v1=<hex>[,v1=<hex> ...]         v1 = HMAC(secret, "1767225600." + body)
+
+    During secret rotation, both the sender and the receiver may use several secrets.
+    """
     pairs = [element.strip().partition("=") for element in header.split(",")]
     timestamps = [value for name, _, value in pairs if name == "t"]
     if len(timestamps) != 1 or not (timestamps[0].isascii() and timestamps[0].isdecimal() and len(timestamps[0]) <= 12):

@@ -11,7 +11,7 @@ from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.api import api_tokens
 from orderwright.entrypoints.web.server import Address
-from orderwright.entrypoints.web.web_process import web_role
+from orderwright.entrypoints.web.web_process import build_web_process
 
 
 class ApiServer:
@@ -33,7 +33,7 @@ class ApiServer:
 def api_server(database, **settings):
     values = {"database_url": database, "broker_url": "memory://", "api_rate_limit": 100_000, **settings}
     with Runtime(load(values)[0]) as runtime:
-        role = web_role(runtime, ["api"], Address(), heartbeat=NullHeartbeat())
+        role = build_web_process(runtime, ["api"], Address(), heartbeat=NullHeartbeat())
         thread = Thread(target=role.run, daemon=True)
         thread.start()
         try:

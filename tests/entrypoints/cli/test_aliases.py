@@ -57,11 +57,11 @@ def test_values_and_current_commands_that_match_an_alias_are_unchanged():
 
 
 def test_serve_accepts_former_and_current_values(monkeypatch):
-    web_role = MagicMock()
-    monkeypatch.setattr("orderwright.entrypoints.web.web_process.web_role", web_role)
+    build_web_process = MagicMock()
+    monkeypatch.setattr("orderwright.entrypoints.web.web_process.build_web_process", build_web_process)
     monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
     for value in ("pages,hooks", "dashboard, webhooks,pages"):
         assert CliRunner().invoke(app, ["web", "--serve", value]).exit_code == 0
-    former, current = (call.args[1] for call in web_role.call_args_list)
+    former, current = (call.args[1] for call in build_web_process.call_args_list)
     assert former == current
     assert len(current) == 2

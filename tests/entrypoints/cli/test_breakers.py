@@ -33,5 +33,5 @@ def test_duration_units_are_parsed(text: str, seconds: int) -> None:
 
 @pytest.mark.parametrize("text", ["0s", "-5m", "10", "m", "1.5h", "400d", "99999999s", "5 m", "1w"])
 def test_invalid_duration_is_rejected(text: str) -> None:
-    with pytest.raises(Usage):
+    with pytest.raises(Usage, match=f"--for {text!r}"):
         _parse_duration(text)

@@ -13,14 +13,14 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.server import Address
-from orderwright.entrypoints.web.web_process import WebRole, web_role
+from orderwright.entrypoints.web.web_process import WebProcess, build_web_process
 from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
 OLD_SECRET, CURRENT_SECRET, TOKEN = "whsec_former", WEBHOOK_SECRET, "token of the warehouse"
 
 
 class Web:
-    def __init__(self, role: WebRole, runtime: Runtime) -> None:
+    def __init__(self, role: WebProcess, runtime: Runtime) -> None:
         self.runtime = runtime
         self.port = role.port
         self.drained: list[bool] = []
@@ -76,7 +76,7 @@ def web(database: str, stripe_account: StripeAccount) -> Iterator[Web]:
         grace_s=5,
     )
     with Runtime(settings) as runtime:
-        web = Web(web_role(runtime, ["webhooks"], Address(), heartbeat=NullHeartbeat()), runtime)
+        web = Web(build_web_process(runtime, ["webhooks"], Address(), heartbeat=NullHeartbeat()), runtime)
         yield web
         web.stop()
         assert web.drained == [True]

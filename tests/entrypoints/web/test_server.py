@@ -12,7 +12,7 @@ from werkzeug.wrappers import Request, Response
 from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.web import server
 from orderwright.entrypoints.web.server import Address
-from orderwright.entrypoints.web.web_process import Mount, WebRole
+from orderwright.entrypoints.web.web_process import Mount, WebProcess
 from tests.waiting import await_that
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 REQUEST = b"GET /page HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Forwarded-For: 192.0.2.1\r\n\r\n"
 
-Start = Callable[["WSGIApplication"], tuple[WebRole, list[bool]]]
+Start = Callable[["WSGIApplication"], tuple[WebProcess, list[bool]]]
 
 
 def read_all(sock: socket.socket) -> bytes:
@@ -33,8 +33,8 @@ def start() -> Iterator[Start]:
     """Return a function that starts a role and returns it, with a list that receives the result of `run`."""
     started = []
 
-    def start(application: "WSGIApplication") -> tuple[WebRole, list[bool]]:
-        role, drained = WebRole([Mount("", application)], Address(), grace_s=2, heartbeat=NullHeartbeat()), []
+    def start(application: "WSGIApplication") -> tuple[WebProcess, list[bool]]:
+        role, drained = WebProcess([Mount("", application)], Address(), grace_s=2, heartbeat=NullHeartbeat()), []
         thread = Thread(target=lambda: drained.append(role.run()), daemon=True)
         thread.start()
         started.append((role, thread))
@@ -48,7 +48,7 @@ def start() -> Iterator[Start]:
         assert not thread.is_alive()
 
 
-def send_request(role: WebRole, data: bytes = REQUEST) -> socket.socket:
+def send_request(role: WebProcess, data: bytes = REQUEST) -> socket.socket:
     sock = socket.create_connection(("127.0.0.1", role.port), 20)
     sock.sendall(data)
     return sock

@@ -78,7 +78,7 @@ def test_dashboard_on_a_non_loopback_host_prints_a_warning(
 ) -> None:
     """The role and its runner are fakes, so no socket is opened."""
     role = SimpleNamespace(startup_links=lambda: [f"http://{host}/"])
-    monkeypatch.setattr("orderwright.entrypoints.web.web_process.web_role", lambda *_, **__: role)
+    monkeypatch.setattr("orderwright.entrypoints.web.web_process.build_web_process", lambda *_, **__: role)
     monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
     stderr = CliRunner().invoke(app, ["web", "--serve=pages", f"--host={host}"]).stderr
     assert f"dashboard URL: http://{host}/" in stderr

@@ -16,7 +16,7 @@ from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, MAX_HEADER_BYTES, Address
-from orderwright.entrypoints.web.web_process import web_role
+from orderwright.entrypoints.web.web_process import build_web_process
 from tests.entrypoints.web.conftest import Web
 from tests.infrastructure.postgres.projections.helpers import execute
 
@@ -61,7 +61,7 @@ def client(database: str) -> Iterator[SessionClient]:
     """A client for a user with the operate role, not yet signed in."""
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
         web_users(runtime).add("ada", "operate", hash_password(PASSWORD))
-        web = Web(web_role(runtime, ["dashboard"], Address(), heartbeat=NullHeartbeat()), runtime)
+        web = Web(build_web_process(runtime, ["dashboard"], Address(), heartbeat=NullHeartbeat()), runtime)
         yield SessionClient(web.port)
         web.stop()
 
