@@ -1,7 +1,7 @@
-"""Call the shop's own functions, named in the settings `hold_rule` and `warehouse_rule`, and validate their results.
+"""Run the user-defined functions that decide whether to hold an order and which warehouses may ship it.
 
-Any failure raises `Poison`, which makes the job a dead letter. The order then waits for an operator, because
-continuing without the rule could ship goods that the rule would have stopped.
+If such a function fails or returns an invalid result, the job goes to the dead-letter queue and the order waits for an
+operator. Ignoring the failure could ship an order that should have been stopped.
 """
 
 from collections.abc import Callable, Sequence

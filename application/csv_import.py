@@ -36,7 +36,7 @@ _CANCELLATION_COLUMNS = (
     Column("note", ("notes", "comment", "comments", "remark", "remarks"), required=False),
 )
 _ORDER_DETAILS = re.compile(r"customer(id|name|email)?|email|phone|(order)?date|(created|placed)(at)?|status|ticket")
-"""Normalized headers that cannot limit a cancellation to a part of the order."""
+"""The extra columns allowed in a row that cancels a whole order. None of them suggests a partial cancellation."""
 
 
 class StockRow(NamedTuple):
@@ -130,7 +130,9 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
     else:
         raise CommandRefused(f"{name} must be a whole number, such as 12, not {text[:10]!r}", field=location)
     if abs(units) > MAX_UNITS:
-        raise CommandRefused(f"{name} exceeds the limit of {MAX_UNITS:,}; is it a barcode?", field=location)
+        raise CommandRefused(
+            f"{name} exceeds the limit of {MAX_UNITS:,}; check whether it is a barcode", field=location
+        )
     if units < 0 and not signed:
         raise CommandRefused(f"{name} must not be negative, but is {units}", field=location)
     return units
@@ -164,7 +166,9 @@ def _parse_cancellation(row: Row) -> Cancellation:
 
 def _merge(first: Cancellation, row: Cancellation) -> Cancellation:
     if not (first.lines and row.lines):
-        raise CommandRefused("the order is listed twice, once without a line; remove one row", field=row.location)
+        raise CommandRefused(
+            "the order is listed twice, and one of its rows cancels the whole order; remove one row", field=row.location
+        )
     return replace(
         first, lines=[*first.lines, *row.lines], reason=first.reason or row.reason, note=first.note or row.note
     )
@@ -189,10 +193,10 @@ def _lines(row: Row) -> list[tuple[int, int]]:
     return []
 
 
-def _reason(text: str, place: str) -> CancelReason | None:
+def _reason(text: str, location: str) -> CancelReason | None:
     if not text:
         return None
     try:
         return CancelReason(text.lower())
     except ValueError:
-        raise CommandRefused(f"reason must be one of {', '.join(CancelReason)}", field=place) from None
+        raise CommandRefused(f"reason must be one of {', '.join(CancelReason)}", field=location) from None

@@ -1,1 +1,1 @@
-"""The operations and public models that `Client` and the HTTP API share. Start with `operations.py`."""
+"""The API operations and response models that the Python client and the HTTP API share."""

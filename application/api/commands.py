@@ -1,4 +1,4 @@
-"""Derive an API operation from a command class. The command's fields become the operation's arguments."""
+"""Turn a command class, such as `CancelOrder`, into an API operation whose arguments are the command's fields."""
 
 import inspect
 import re

@@ -1,4 +1,4 @@
-"""The dependencies and the caller of an API operation."""
+"""The context passed to every API operation: the caller's identity and permissions, and the backend services."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -44,7 +44,7 @@ class Backend:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Context:
-    """One call. `key` is its idempotency key, or empty."""
+    """The context of one API call. `key` is the call's idempotency key, or an empty string."""
 
     backend: Backend
     actor: str

@@ -1,4 +1,4 @@
-"""API operations that read and act on dead letters."""
+"""API operations that list, retry, discard, restore and resolve dead letters (failed jobs and messages)."""
 
 from dataclasses import replace
 

@@ -1,7 +1,7 @@
-"""Run an API operation: check the caller's scopes, validate the arguments and apply the idempotency key.
+"""Run an API operation after checking the caller's permissions and validating the arguments.
 
-The command handler guarantees that a key takes effect once, because it stores the key with the events. This module adds
-two things for 24 hours: a repeat gets the first result, and any change to the request is refused.
+Idempotency keys are remembered for 24 hours. Repeating a request with the same key returns the first result. Reusing
+the key for a different request is an error.
 """
 
 from collections.abc import Mapping
@@ -43,6 +43,10 @@ def check_key(key: str) -> None:
 
 
 def _run_once(operation: Operation, context: Context, request: Request, arguments: Mapping[str, Any]) -> object:
+    """Run the operation, or return the result saved under its idempotency key.
+
+    Even without a saved result, a command takes effect only once: the command handler stores the key with the events.
+    """
     store, fingerprint = context.backend.idempotency_keys(), _fingerprint(context, request.body)
     key = sha256(json.encode([context.actor, operation.name, request.parameters, context.key])).digest()
     first_fingerprint, first_result = store.claim(key, fingerprint)

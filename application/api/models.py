@@ -1,7 +1,6 @@
-"""The results that `Client` and the HTTP API return.
+"""The response models of the Python client and the HTTP API, such as orders, parcels and stock levels.
 
-IDs are as the shop wrote them, and amounts are in minor units. A new field needs a default, so that a client can read
-the responses of an older server. Order and parcel statuses are strings, so that a newer server can add some.
+IDs appear exactly as they were submitted. Amounts are in minor currency units, such as cents.
 """
 
 from dataclasses import dataclass, field
@@ -10,6 +9,9 @@ from typing import Generic, TypeVar
 
 from orderwright.application.queries.returns import ReturnEntry
 from orderwright.domain.values import Address, Units
+
+# Give every new field a default, so that a client can read the responses of an older server.
+# Order and parcel statuses are strings rather than enums, so that a newer server can add statuses.
 
 T = TypeVar("T")
 

@@ -108,7 +108,10 @@ class Operation:
 
     @cached_property
     def _unquoted_names(self) -> set[str]:
-        """The integer and boolean parameters. The lax mode of msgspec would also read the year 2026 as a Unix time."""
+        """The names of the integer and boolean parameters, which `decode` converts from text.
+
+        msgspec's lax mode could convert them, but it would also accept `2026` as a Unix time for a date parameter.
+        """
         kinds = (msgspec.inspect.IntType, msgspec.inspect.BoolType)
         types = {
             field.name: msgspec.inspect.type_info(field.type) for field in msgspec.structs.fields(self.parameters_type)
@@ -128,9 +131,9 @@ class Operation:
         if missing := re.fullmatch(r"Object missing required field `(\w+)`", reason):
             field, reason = f"{field}.{missing[1]}".lstrip("."), "is missing"
         elif reason.startswith("Object contains unknown field"):
-            known = ", ".join(name for name in self.arguments if name not in {*self.path_names, RAW_BODY}) or "none"
+            allowed = ", ".join(name for name in self.arguments if name not in {*self.path_names, RAW_BODY}) or "none"
             place = "query parameters" if self.method == "GET" else "body fields"
-            reason = "has an unknown field; " + ("see openapi.json" if field else f"the {place} are: {known}")
+            reason = "has an unknown field; " + ("see openapi.json" if field else f"the {place} are: {allowed}")
         elif not reason.startswith(("Expected", "Invalid RFC3339")):
             choices = _choices(self.arguments[field]) if field in self.arguments else ""
             reason = f"must be one of {choices}" if choices else "is not an allowed value; see openapi.json"
@@ -162,7 +165,10 @@ def _choices(argument: inspect.Parameter) -> str:
 
 
 def _struct_field(argument: inspect.Parameter) -> tuple[str, Any, Any]:
-    """An optional argument may be omitted but not null, so that `"amount": null` cannot refund a whole order."""
+    """Return the msgspec field definition for an argument.
+
+    An optional argument may be omitted but not null, so that `"amount": null` cannot refund a whole order.
+    """
     kind, default = argument.annotation, argument.default
     if default is None:
         [kind] = [member for member in get_args(kind) if member is not NoneType]

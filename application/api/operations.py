@@ -1,4 +1,7 @@
-"""The table of API operations. The HTTP routes, the OpenAPI document and both `Client` transports are derived from it."""
+"""The list of all API operations, each with its HTTP method, path and required permission.
+
+The HTTP server, the OpenAPI document and the Python client all use this list.
+"""
 
 from orderwright.application.api import dead_letters, events, labels, orders, printing, stock, submission
 from orderwright.application.api.commands import command_function

@@ -1,4 +1,4 @@
-"""Build the public model of an order from its events. This module does no I/O."""
+"""Build the API response for an order from the order's events."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any

@@ -1,4 +1,7 @@
-"""API operations that read orders and parcels. Read models select the orders; their content comes from the events."""
+"""API operations that get and list orders and parcels.
+
+List operations find the matching order IDs in a read model, then load each order from the event store.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -54,7 +57,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
 ) -> Page[Order]:
     """List orders, newest first. An order matches the filters once the projector has processed its events."""
     criteria = OrderFilter(
-        # Format 1 stored the shop's customer ID instead of a pseudonym.
+        # Orders in storage format 1 have the shop's customer ID instead of a pseudonym.
         customers=[*context.backend.pseudonyms(customer_id), customer_id] if customer_id else None,
         stage=status,
         payment=payment_status,

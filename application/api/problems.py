@@ -1,4 +1,4 @@
-"""Convert exceptions to RFC 9457 problem details for the server, and back for the client."""
+"""Convert between Python exceptions and HTTP error responses (RFC 9457 problem details)."""
 
 from http import HTTPStatus
 
@@ -59,7 +59,7 @@ def to_problem(error: Exception) -> Problem | None:
 
 
 def to_error(problem: Problem) -> errors.OrderwrightError:
-    """Return the exception that the same call raises on a database connection."""
+    """Convert an error response to the exception that a client connected directly to the database would get."""
     name = problem.type.removeprefix(TYPE_PREFIX)
     kind = _TYPES[name][0] if name in _TYPES else _class_for_status(problem.status)
     if issubclass(kind, Refusal):
@@ -70,7 +70,10 @@ def to_error(problem: Problem) -> errors.OrderwrightError:
 
 
 def _class_for_status(status: int) -> type[errors.OrderwrightError]:
-    """A plain 404 means a wrong URL. It must not look like a missing order."""
+    """Return the exception class for an error response without a known problem type.
+
+    Such a 404 means that the URL is wrong, so it must not be reported as a missing order.
+    """
     if status in {401, 403}:
         return errors.PermissionDenied
     if status in {400, 409, 413, 422}:

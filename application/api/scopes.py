@@ -16,4 +16,4 @@ class Scope(StrEnum):
 
 
 ARGUMENT_SCOPES = {"personal_data": Scope.PERSONAL_DATA, "resolution": Scope.PAYMENTS}
-"""The arguments that need a scope in addition to their operation's. A return's resolution can refund or ship goods."""
+"""The arguments that require an extra scope. `resolution` does because it can refund money or ship a replacement."""

@@ -1,1 +1,1 @@
-"""Convert the order exports of shops and marketplaces, and submit them."""
+"""Import orders from files exported by Shopify, WooCommerce, Amazon and other sales channels."""

@@ -1,4 +1,8 @@
-"""Normalize exported addresses: country names, postal codes that lost their zeros, and damaged text."""
+"""Clean up the addresses of imported orders.
+
+Country names become country codes, and leading zeros are restored in postal codes. A shipping address with garbled
+characters is rejected.
+"""
 
 import re
 from collections.abc import Mapping

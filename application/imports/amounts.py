@@ -1,7 +1,7 @@
-"""Turn the amounts of an exported order into submission amounts that add up to what the customer paid.
+"""Compute the tax, discount and shipping amounts of an imported order so that they add up to its total.
 
-Exports rarely say whether prices include tax, or whether the order's discount includes the line discounts. The total
-decides between these interpretations. An order that matches none of them is rejected.
+Export files rarely say whether prices include tax, or whether the order discount includes the line discounts. This
+module tries each possibility and uses the one that matches the order's total. If none matches, the order is rejected.
 """
 
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ from orderwright.domain.values import Money
 
 
 class TotalMismatch(CommandRefused):
-    """The rows of an order do not account for its total."""
+    """The amounts of an order do not add up to its stated total."""
 
 
 @dataclass(slots=True, kw_only=True)

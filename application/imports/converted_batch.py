@@ -1,4 +1,4 @@
-"""Convert and validate a batch of records, and count the orders that are not submitted."""
+"""Convert a batch of orders from an import file, and sort them into valid, skipped and rejected orders."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -48,7 +48,7 @@ class ConvertedBatch:
         self.tally.reject(rejection, is_known=is_known)
         self._write(record, rejection)
 
-    def report_remainder(self, record: NumberedLine, order: ShopOrder) -> None:
+    def warn_if_unshipped_items(self, record: NumberedLine, order: ShopOrder) -> None:
         """Warn about a skipped order whose customer may still be waiting for goods, and save it for correction."""
         if order.skipped in {SkipReason.PARTIALLY_FULFILLED, SkipReason.PARTIALLY_REFUNDED}:
             reason = f"is {order.skipped.replace('_', ' ')} and was skipped; ship any remaining items separately"

@@ -1,4 +1,4 @@
-"""The public functions that convert one order, for example in a shop's webhook handler."""
+"""Public functions that convert one Shopify, WooCommerce or Amazon order to Orderwright's order format."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -1,4 +1,7 @@
-"""Guess a mapping from the headers of an unknown table, for the user to review."""
+"""Guess from the headers of a CSV or XLSX file which column holds which order field.
+
+The result is a draft TOML mapping file for the user to review.
+"""
 
 import json
 import re

@@ -1,4 +1,7 @@
-"""Group the records of a file by order in constant memory, wherever in the file they are."""
+"""Group the rows of an import file by order, even if an order's rows are not adjacent.
+
+The rows are kept in a temporary SQLite database, so memory use does not grow with the file.
+"""
 
 import sqlite3
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,7 @@
-"""Submit a shop's export, and flag the orders that changed in the shop since an earlier import."""
+"""Submit the orders in a shop's export file.
+
+If an order was imported earlier and has since changed in the shop, it is flagged for an operator to review.
+"""
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -25,7 +28,7 @@ _OTHER_SHOP = FieldError(
 )
 _OTHER_TOTAL = FieldError(field="total", reason="differs from the total of the order that was imported earlier")
 _WITHOUT_PREFIX = FieldError(field="order_id", reason="was already imported without the prefix, and would ship twice")
-_STILL_ACTIVE = "its earlier import is still active; to stop it, use `orderwright orders hold`"
+_STILL_ACTIVE = "the version imported earlier is still active; to stop it, use `orderwright orders hold`"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,7 +75,7 @@ class Importer:
             if placed := imported.get(order.converted.order_id):
                 outcomes[index] = self._compare(order, placed, outcomes[index], batch.tally)
         for record, skipped in unknown:
-            batch.report_remainder(record, skipped)
+            batch.warn_if_unshipped_items(record, skipped)
         return outcomes
 
     def _accept(self, orders: Sequence[ValidOrder]) -> list[Outcome]:
@@ -85,7 +88,10 @@ class Importer:
         ]
 
     def _imported_without_prefix(self, orders: Sequence[ValidOrder]) -> set[str]:
-        """Return the IDs of orders stored under their bare number. Users add a prefix after some numbers collide."""
+        """Return the IDs of the orders that were already imported without the ID prefix.
+
+        This happens when a user adds `--id-prefix` only after some order numbers collided with another shop's.
+        """
         by_number = {order.converted.order_id.removeprefix(self.file.id_prefix): order for order in orders}
         imported, _ = self._load(by_number)
         return {
@@ -110,7 +116,7 @@ class Importer:
                 self._flag(FlagShopChange(order.order_id, change=order.change), batch.tally)
             elif order.order_id not in closed:
                 batch.tally.warn(f"the order is now skipped because of its status, but {_STILL_ACTIVE}", order.order_id)
-        # These orders are not held, because a forgotten option would hold every order.
+        # These orders are not held, because forgetting an option such as --sku-from-name would hold every order.
         for order_id in sorted((imported.keys() - closed).intersection(batch.invalid)):
             batch.tally.warn(f"this version of the order was rejected, but {_STILL_ACTIVE}", order_id)
         for order_id, reason in batch.mismatched.items():

@@ -26,7 +26,7 @@ READERS: Mapping[str, tuple[str, Callable[[JsonObject], ExportedOrder]]] = {
 
 
 class JsonFile(OrderFile):
-    """If an order occurs several times, as in a log of webhooks, its latest version counts.
+    """A JSON file of orders. If an order occurs several times, as in a webhook log, its latest version is used.
 
     The constructor raises `CommandRefused` for invalid JSON, because the unreadable part could be a cancellation.
     """

@@ -1,4 +1,4 @@
-"""Typed access to a shop's JSON, in which any value may be null and numbers may be strings."""
+"""Read typed values from Shopify or WooCommerce JSON, in which any value may be null and numbers may be strings."""
 
 from collections.abc import Mapping
 from decimal import Decimal

@@ -1,4 +1,4 @@
-"""Load and validate a mapping: a TOML file that says which column of a table holds which order field."""
+"""Load and validate a column mapping: a TOML file that says which CSV or XLSX column holds which order field."""
 
 import tomllib
 from functools import cache
@@ -112,7 +112,7 @@ def _problems(mapping: TableMapping) -> list[str]:
         "set line.quantity to one column": len(line.get("quantity", ())) == 1,
         "set line.sku or line.name": "sku" in line or "name" in line,
         "set either line.unit_price or line.amount": ("unit_price" in line) != ("amount" in line),
-        'set order.currency, or currency = "EUR" at the top': "currency" in order or mapping.currency,
+        'set order.currency, or currency = "EUR" at the top of the file': "currency" in order or mapping.currency,
         "set order.total or tax_included": not has_tax or "total" in order or mapping.tax_included is not None,
         "set order.total, which shows whether order.discount includes line.discount": (
             "total" in order or not ("discount" in order and "discount" in line)
@@ -120,6 +120,8 @@ def _problems(mapping: TableMapping) -> list[str]:
         "the order ID, total, quantity and [require] columns cannot be optional": essential.isdisjoint(
             mapping.optional
         ),
-        "replace each TODO": not any("TODO" in values for values in mapping.require.values()),
+        "replace each TODO under [require] with the statuses of the orders that should ship": not any(
+            "TODO" in values for values in mapping.require.values()
+        ),
     }
     return [problem for problem, satisfied in rules.items() if not satisfied]

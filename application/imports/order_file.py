@@ -1,4 +1,4 @@
-"""The interface of an order file in any format, and its implementation for Orderwright's own JSON."""
+"""The base class for readers of order files, and the reader for Orderwright's own JSON format."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ _MAX_BATCH_BYTES = 4 * 1_048_576
 
 
 class OrderFile(ABC):
-    """One process reads `records`. Forked processes may call the other methods."""
+    """A reader for a file of orders. One process reads `records`. Forked processes may call the other methods."""
 
     description: str
     id_prefix = ""

@@ -11,7 +11,10 @@ from orderwright.application.intake.submit_report import SubmitReport, Tally, Wr
 
 @dataclass(frozen=True, slots=True)
 class Preview:
-    """The report counts valid orders as accepted. `totals` is their value in minor units, by currency."""
+    """The result of a dry run.
+
+    The report counts valid orders as accepted. `totals` is their value in minor units, by currency.
+    """
 
     report: SubmitReport
     first_orders: list[dict[str, Any]]
@@ -25,7 +28,7 @@ def preview(file: OrderFile, *, keep: int, rejects: Writer | None = None) -> Pre
     for records in file.batches(500):
         batch = ConvertedBatch(file, records, rejects)
         for record, skipped in batch.skipped:
-            batch.report_remainder(record, skipped)
+            batch.warn_if_unshipped_items(record, skipped)
         for _, converted, submission in batch.valid:
             totals[submission.currency] += submission.total
             if converted.order and len(orders) < keep:

@@ -1,4 +1,7 @@
-"""The result of converting an exported order, and the conversion rules that all formats share."""
+"""Convert an order from a shop's export to Orderwright's format, or decide to skip it.
+
+These rules apply to all export formats.
+"""
 
 import re
 from abc import ABC, abstractmethod
@@ -175,7 +178,10 @@ def _printable(name: str) -> str:
 
 
 def _sku_from_name(name: str) -> str:
-    """Shorten a long name with a hash, because variants differ only at the end. Stock depends on this format."""
+    """Derive a SKU from a product name. Do not change the format, because existing stock is stored under these SKUs.
+
+    A long name is truncated and gets a hash suffix, because the names of variants often differ only at the end.
+    """
     sku = normalize("NFC", " ".join(_printable(name[:1000]).split()))
     return sku if len(sku) <= MAX_ID_LENGTH else f"{sku[: MAX_ID_LENGTH - 9]}~{sha256(sku.encode()).hexdigest()[:8]}"
 

@@ -1,4 +1,4 @@
-"""Read an order from Shopify's REST API or webhooks. `mappings/shopify.toml` describes the CSV export."""
+"""Parse an order in the JSON format of Shopify's REST API and webhooks."""
 
 from functools import cached_property
 
@@ -28,7 +28,7 @@ _FULFILLMENT_STATUSES = {
 
 
 class ShopifyOrder(ExportedOrder):
-    """Amounts are in the currency that the customer paid, and reflect edits to the order."""
+    """A Shopify order. Amounts are in the currency that the customer paid, and reflect edits to the order."""
 
     def __init__(self, order: JsonObject) -> None:
         self._order = order

@@ -1,4 +1,4 @@
-"""Read a CSV or XLSX file of orders, and write its rejected rows."""
+"""Read orders from a CSV or XLSX file, and format rejected rows as CSV so that the user can correct them."""
 
 import csv
 import re
@@ -27,7 +27,10 @@ _ESCAPE_MARKERS = (b"'", b"=", b"N/A", b"NULL", b"NaN", b"\\")
 
 
 class TableFile(OrderFile):
-    """The constructor reads the whole table, so a malformed file raises `CommandRefused` before any order is stored."""
+    """A CSV or XLSX file of orders.
+
+    The constructor reads the whole table, so a malformed file raises `CommandRefused` before any order is stored.
+    """
 
     def __init__(self, text: TextLines, mapping: TableMapping, options: ImportOptions, groups: RecordGroups) -> None:
         if isinstance(text, XlsxLines) and mapping.decimal == ",":  # numeric cells are read with a decimal point
@@ -41,7 +44,9 @@ class TableFile(OrderFile):
             groups.load(self._keyed(rows, table))
         self.warnings = tuple(table.warnings)
         if not mapping.require and "fulfilled" not in mapping.skip:
-            self.warnings += ("no column says which orders have shipped; the file must not list any shipped elsewhere",)
+            self.warnings += (
+                "no column says which orders have shipped; remove shipped orders from the file, or they ship again",
+            )
 
     def records(self) -> Iterator[NumberedLine]:
         return iter(self._groups)
@@ -62,7 +67,10 @@ class TableFile(OrderFile):
         return self._csv(orjson.loads(record), rejection.reason)
 
     def _keyed(self, rows: Iterator[tuple[int, list[str]]], table: Table) -> Iterator[tuple[str, int, bytes]]:
-        """Give each row its order ID. A row without one continues the order above it, unless it contradicts it."""
+        """Yield each row with its order ID.
+
+        A row without an ID belongs to the order above it, unless an order-level value such as the address differs.
+        """
         above = [""] * len(self._header.names)
         key, id_column, products = "", self._layout.id_column, self._layout.product_columns
         for line, cells in rows:

@@ -1,4 +1,4 @@
-"""Read an order from its rows in a table, as a mapping describes them."""
+"""Parse one order from its rows in a CSV or XLSX file, using a mapping of columns to order fields."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -55,7 +55,7 @@ class Layout:
 
 
 class TableOrder(ExportedOrder):
-    """Order-level values may be on any one row, or repeated on several."""
+    """An order with one row per line. Order-level values may be on any one row, or repeated on several."""
 
     def __init__(self, layout: Layout, rows: Sequence[Cells], *, encoding_guessed: bool = False) -> None:
         self._layout, self._mapping = layout, layout.mapping
@@ -103,7 +103,7 @@ class TableOrder(ExportedOrder):
     def details(self) -> Details:
         layout, mapping, field = self._layout, self._mapping, self._fields.get
         if self._conflict is not None:
-            advice = "check for two orders with one ID, or map a per-row amount under [line]"
+            advice = "check for two orders with one ID, or move this column to the mapping's [line] section"
             raise CommandRefused(f"differs between the rows of the order; {advice}", field=layout.names[self._conflict])
         ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
         if self._encoding_guessed:
@@ -175,7 +175,9 @@ class TableOrder(ExportedOrder):
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
             return list(dict.fromkeys(map(tuple, rows)))
         if not has_total and len(set(map(tuple, rows))) < len(rows):
-            raise CommandRefused("has identical rows; remove or merge them, or map order.total or line.line_id")
+            raise CommandRefused(
+                "has identical rows; remove or merge them, or add order.total or line.line_id to the mapping"
+            )
         return rows
 
     def _lines(self, rows: Sequence[Cells]) -> list[ExportedLine]:

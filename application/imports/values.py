@@ -1,6 +1,6 @@
-"""Parse amounts, quantities, IDs and dates as shops and spreadsheets write them.
+"""Parse the amounts, quantities, IDs and dates in imported order files.
 
-Errors are `CommandRefused`. They quote only short numbers, because a misplaced cell may hold personal data.
+Error messages quote a value only if it is a short number, because other values could be personal data.
 """
 
 import re
@@ -56,11 +56,11 @@ def parse_amount(text: str, currency: str, field: str, decimal: str = "", quanti
     if named != currency and (named in EXPONENTS or ("$" in unit and currency in _SYMBOLS.values())):
         raise CommandRefused(f"is in {named}, but the order is in {currency}", field=field)
     exponent = EXPONENTS[currency]
-    readings = _readings(match[4], decimal, field)
-    if len(readings) > 1 and exponent == 2:
+    candidates = _possible_numbers(match[4], decimal, field)
+    if len(candidates) > 1 and exponent == 2:
         advice = 'write two decimals, or set decimal = "." or "," in the mapping'
         raise CommandRefused(f"{match[4]} has either a decimal or a thousands separator; {advice}", field=field)
-    number = min(readings) if exponent else max(readings)
+    number = min(candidates) if exponent else max(candidates)
     amount = int((number * quantity).scaleb(exponent).to_integral_value(ROUND_HALF_UP))
     return -amount if match[1] in {"-", "("} or match[3] or match[6] == "-" else amount
 
@@ -71,7 +71,7 @@ def parse_quantity(text: str, field: str, decimal: str = "") -> int:
         return int(text)
     if not text:
         raise CommandRefused("is missing", field=field)
-    number, *others = _readings(text, decimal, field)
+    number, *others = _possible_numbers(text, decimal, field)
     if others or number % 1:
         raise CommandRefused(f"must be a whole number without separators, not {text[:10]}", field=field)
     return int(number)
@@ -103,7 +103,7 @@ def parse_date(text: str, zone: tzinfo, date_format: str = "") -> str | None:
     return (at if at.tzinfo else at.replace(tzinfo=zone)).isoformat()
 
 
-def _readings(text: str, decimal: str, field: str) -> set[Decimal]:
+def _possible_numbers(text: str, decimal: str, field: str) -> set[Decimal]:
     """Return every number that the text can mean."""
     matches = [_NUMBERS[point].fullmatch(text) for point in decimal or ".," if len(text) <= _MAX_NUMBER_LENGTH]
     numbers = {Decimal(f"0{re.sub('[^0-9]', '', match[1])}.{match[2] or 0}") for match in matches if match}

@@ -1,4 +1,4 @@
-"""Read an order from WooCommerce's REST API (v2 or v3) or webhooks."""
+"""Parse an order in the JSON format of WooCommerce's REST API (v2 or v3) and webhooks."""
 
 import re
 from html import unescape
@@ -29,13 +29,16 @@ _HTML_TAG = re.compile(r"</?(span|a|p|b|strong|em|br)\b[^<>]*>")
 
 
 class WooCommerceOrder(ExportedOrder):
-    """The API gives amounts after discounts and before tax, even if the shop's prices include tax."""
+    """A WooCommerce order.
+
+    The API gives amounts after discounts and before tax, even if the shop's prices include tax.
+    """
 
     def __init__(self, order: JsonObject) -> None:
         self._order = order
 
     def number(self) -> str:
-        """Use `id`: plugins can change `number`, and a renumbered order would ship again."""
+        """Return `id` rather than `number`. Plugins can change `number`, and a renumbered order would ship again."""
         self._order.require("id")
         return self._order.text("id")
 

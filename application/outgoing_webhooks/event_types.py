@@ -1,4 +1,4 @@
-"""The business events that outgoing webhooks offer, and the stored events from which each is built."""
+"""The event types of outgoing webhooks, such as `parcel.shipped`, and the functions that build their payloads."""
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -26,7 +26,7 @@ class EventType:
 
     `build` receives one of the `sources` and the `OrderView` just after it, or the current `Stock` for a stock event.
     For speed, the view covers only the order's main stream and the event's own stream. `build` returns the payload, or
-    None to send nothing. The reference is generated from its return annotation.
+    None to send nothing. The reference documentation is generated from its return annotation.
     """
 
     name: str

@@ -1,4 +1,4 @@
-"""Operator actions and queries for outgoing webhook endpoints and their deliveries."""
+"""Manage outgoing webhooks: add, change and test endpoints, and list or resend deliveries."""
 
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -23,7 +23,10 @@ _DUPLICATE_URL = "another endpoint has this URL; find it with `orderwright webho
 
 
 class WebhookManager:
-    """Methods raise `CommandRefused` for invalid input or an unknown ID. Queries do not need the master key."""
+    """Manages webhook endpoints.
+
+    Methods raise `CommandRefused` for invalid input or an unknown ID. Queries do not need the master key.
+    """
 
     def __init__(
         self, store: OutgoingWebhookStore, keys: Callable[[], KeyStore], open_client: Callable[[str], WebhookClient]

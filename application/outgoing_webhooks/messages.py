@@ -1,4 +1,4 @@
-"""Build outgoing webhook messages from a page of stored events."""
+"""Build outgoing webhook messages from a batch of stored events."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -23,7 +23,7 @@ VERSION = 1
 
 
 class MessageBuilder:
-    """Reads the orders and stock that payloads describe, in one batch per page."""
+    """Builds webhook messages. It loads the orders and stock for a whole page of events at once."""
 
     def __init__(self, events: EventStore, stock: StockStore) -> None:
         self._events = events

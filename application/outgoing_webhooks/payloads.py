@@ -1,7 +1,7 @@
-"""The `data` objects of outgoing webhooks.
+"""The payload schemas of outgoing webhooks.
 
-These are public formats. A field may be added, but not renamed, removed or changed. Payloads are stored unencrypted, so
-they must not contain personal data or notes.
+Users depend on these schemas, so fields may be added but never renamed, removed or changed. Payloads are stored
+unencrypted, so they must not contain personal data or free-text notes.
 """
 
 from msgspec import Struct

@@ -1,6 +1,5 @@
-"""Projections: functions that apply events to read model rows.
+"""Projections: the code that computes read model rows from events.
 
-They use no SQL and no clock, so updating, rebuilding and verifying a read model all run the same code. A projection
-updates the given rows in place and returns those that changed. The result depends only on event order, never on
-batching.
+Projections do not read the clock or contain SQL, and their results do not depend on how events are batched. The same
+code can therefore update, rebuild and verify a read model.
 """

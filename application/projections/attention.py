@@ -28,16 +28,16 @@ ROUTINE_EVENTS = frozenset(
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }
 )
-"""No history that consists only of these events has an item."""
+"""An order that has only these events never needs attention."""
 
 
 def is_routine(envelope: EventEnvelope) -> bool:
-    """Return whether the event gives no reason to watch its order."""
+    """Return whether the event is part of normal processing, so that its order need not be checked for problems."""
     return envelope.kind in ROUTINE_EVENTS or (envelope.kind is StepSucceeded and not envelope.event.email_rejection())
 
 
 def dated_items(order_id: str, history: Sequence[RecordedEvent]) -> list[tuple[Item, datetime]]:
-    """Return the order's items, each with the time of the event that raised it."""
+    """Return the order's problems, each with the time of the event that caused it."""
 
     def since(key: str) -> datetime:
         def is_listed(index: int) -> bool:

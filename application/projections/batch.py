@@ -1,4 +1,4 @@
-"""Collects the row changes of a projection's handlers and saves them with a few statements per table."""
+"""Buffer the row changes that a projection makes, and write them to the database in bulk."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from copy import deepcopy

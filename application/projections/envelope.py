@@ -16,7 +16,7 @@ from orderwright.domain.errors import Poison
 class EventEnvelope(msgspec.Struct, frozen=True, gc=False):
     """An event with its position and parsed stream name.
 
-    `subject` is the order ID, or the warehouse and SKU for stock. `part` is the fulfillment number or 0. `kind` is the
+    `subject` is the order ID, or the warehouse and SKU for stock. `part` is the parcel number or 0. `kind` is the
     event type. `event` is None if no projection reads the payload of that type.
     """
 
@@ -30,7 +30,10 @@ class EventEnvelope(msgspec.Struct, frozen=True, gc=False):
     subject: str
     part: int
     audit_actor: str | None = None
-    """The actor if this event represents a command in the audit log, "" for that command's other events, else None."""
+    """The actor, on the one event that represents a command in the audit log.
+
+    It is "" on that command's other events, and None on events that are not audited.
+    """
 
 
 class Undecodable(Poison):

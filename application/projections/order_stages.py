@@ -1,15 +1,4 @@
-"""Derive an order's fulfillment status and pipeline stage from its summary row.
-
-The stage reflects the least advanced part of the order: with one parcel in transit and one without a label, the order
-is `planned`. The first match applies, reading left to right:
-
-    cancelled    closed with nothing delivered           closed       closed, fully or partly delivered
-    cancelling   cancellation is not yet complete        held         an operator must release a hold
-    placed       awaiting the risk check                 approved     awaiting payment authorization
-    planned      a parcel has no label yet               labelled     a parcel is waiting to be shipped
-    backordered  awaiting stock                          authorized   awaiting allocation
-    handed_over  a parcel is in transit                  delivered    waiting to be closed
-"""
+"""Compute an order's fulfillment status and its pipeline stage, such as `placed`, `backordered` or `delivered`."""
 
 from collections.abc import Sequence
 from typing import Any, Protocol
@@ -73,7 +62,21 @@ def fulfillment_status(row: OrderProgress) -> str:
 
 
 def stage_of(row: OrderProgress) -> str:
-    """Return the order's stage, one of `STAGES`."""
+    """Return the stage of the least advanced part of the order. The first match applies.
+
+    - cancelled: closed with nothing delivered
+    - closed: closed, fully or partly delivered
+    - cancelling: a cancellation is not yet complete
+    - held: an operator must release a hold
+    - placed: awaiting the risk check
+    - approved: awaiting payment authorization
+    - planned: a parcel has no label yet
+    - labelled: a parcel is waiting to be shipped
+    - backordered: awaiting stock
+    - authorized: awaiting allocation
+    - handed_over: a parcel is in transit
+    - delivered: waiting to be closed
+    """
     if row.outcome is not None:
         return "cancelled" if row.outcome == "cancelled" else "closed"
     if row.cancelling or row.units_cancelled == row.units:

@@ -1,8 +1,4 @@
-"""The order summary projection: one row per order with its statuses, amounts, unit counts, parcels and stage.
-
-Events update the row's fields; fulfillment status and stage are derived from them once per batch. The same history
-always produces the same row, regardless of batching.
-"""
+"""The order summary projection, which keeps one row per order with its statuses, amounts, unit counts and parcels."""
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping
 from dataclasses import dataclass
@@ -19,7 +15,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 
 Parcel = dict[str, Any]
-ParcelMove = (
+ParcelStatusEvent = (
     parcels.LabelPurchased
     | parcels.PickStarted
     | parcels.PickAccepted
@@ -81,8 +77,8 @@ def project(rows: MutableMapping[str, OrderSummary], envelopes: Iterable[EventEn
         if kind is orders.OrderPlaced:
             rows[subject] = _placed(envelope, envelope.event)
         elif subject not in rows:
-            raise Poison(f"{envelope.stream}: {kind.__name__} of an order that was never placed")
-        elif kind not in _ONLY_THE_LAST_EVENT:
+            raise Poison(f"{envelope.stream}: found a {kind.__name__} event for an order that was never placed")
+        elif kind not in _PAYLOAD_IGNORED:
             _apply(rows[subject], envelope)
     for subject, envelope in last.items():
         row = changed[subject] = rows[subject]
@@ -216,7 +212,10 @@ def _voided_externally(row: OrderSummary, event: payments.VoidedExternally) -> N
 
 
 def _status_after_external_change(row: OrderSummary) -> str:
-    """The provider may have closed the authorization early, so using it up does not mean that the order is paid."""
+    """Return the payment status after a capture or void made directly at the payment provider.
+
+    The provider may have closed the authorization early, so an order with nothing left to capture can be partly unpaid.
+    """
     status = _payment_status(row)
     return "partially_paid" if status == "paid" and row.captured < row.total and row.outcome is None else status
 
@@ -284,7 +283,7 @@ def _parcel_created(row: OrderSummary, number: int, created: parcels.Fulfillment
     row.parcels += bool(created.warehouse)
 
 
-def _parcel_moved(row: OrderSummary, number: int, event: ParcelMove) -> None:
+def _parcel_status_changed(row: OrderSummary, number: int, event: ParcelStatusEvent) -> None:
     parcel = _parcel(row, number)
     before = parcel["state"]
     if state := _STATES.get(type(event)):
@@ -305,7 +304,7 @@ def _parcel_moved(row: OrderSummary, number: int, event: ParcelMove) -> None:
             _count_parcel(row, parcel["units"], event, before)
 
 
-def _count_parcel(row: OrderSummary, units: int, event: ParcelMove, before: str) -> None:
+def _count_parcel(row: OrderSummary, units: int, event: ParcelStatusEvent, before: str) -> None:
     """Update the counters. A parcel sent despite its cancellation counts as neither shipped nor delivered."""
     match event:
         case parcels.HandedOver():
@@ -318,7 +317,7 @@ def _count_parcel(row: OrderSummary, units: int, event: ParcelMove, before: str)
             pass
 
 
-_STATES: Mapping[type[ParcelMove], str] = {
+_STATES: Mapping[type[ParcelStatusEvent], str] = {
     parcels.LabelPurchased: "labelled",
     parcels.PickAccepted: "picking",
     parcels.PickWithdrawn: "labelled",
@@ -329,7 +328,7 @@ _STATES: Mapping[type[ParcelMove], str] = {
 }
 
 
-def _units_moved(
+def _units_removed(
     row: OrderSummary, number: int, event: parcels.UnitsTakenOut | parcels.ShortPicked | parcels.UnitsSplitOff
 ) -> None:
     _parcel(row, number)["units"] -= sum(line.quantity for line in event.units)
@@ -387,8 +386,8 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
 }
 _PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = {
     parcels.FulfillmentCreated: _parcel_created,
-    **dict.fromkeys(get_args(ParcelMove), _parcel_moved),
-    **dict.fromkeys([parcels.UnitsTakenOut, parcels.ShortPicked, parcels.UnitsSplitOff], _units_moved),
+    **dict.fromkeys(get_args(ParcelStatusEvent), _parcel_status_changed),
+    **dict.fromkeys([parcels.UnitsTakenOut, parcels.ShortPicked, parcels.UnitsSplitOff], _units_removed),
 }
 DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_CHANGES, *_PARCEL_CHANGES})
-_ONLY_THE_LAST_EVENT = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES
+_PAYLOAD_IGNORED = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES

@@ -1,4 +1,4 @@
-"""The port for querying read models, with its filter and row types."""
+"""The interface for querying read models, with its filter and row types."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ T = TypeVar("T")
 class OrderFilter:
     """Conditions that a listed order must meet. None matches every order.
 
-    `prefix` (of the order ID) and `article` (a SKU) are encoded IDs. `customers` are pseudonyms. `stuck` selects
+    `prefix` (of the order ID) and `sku` are encoded IDs. `customers` are pseudonyms. `stuck` selects
     orders that need an operator.
     """
 
@@ -54,7 +54,10 @@ class StockRow:
 
 
 class AttentionRow(NamedTuple):
-    """A needs-attention item. Items from the job queue have only a short `problem`; a message has no `order_id`."""
+    """A problem that needs an operator's attention.
+
+    For a job, `problem` is only a short phrase, which the caller completes. A rejected message has no `order_id`.
+    """
 
     kind: str
     order_id: str

@@ -1,7 +1,4 @@
-"""The stock projection: one row per SKU and warehouse, and one row per backorder.
-
-Backorder quantities are stored because the events that replace or withdraw a backorder omit its previous quantity.
-"""
+"""The stock projection, which keeps one row per SKU and warehouse, and one row per backorder."""
 
 from collections.abc import Iterable, MutableMapping
 from dataclasses import dataclass, field
@@ -12,7 +9,7 @@ from orderwright.domain import stock
 from orderwright.domain.errors import Poison
 
 StockKey = tuple[str, str]
-QueueKey = tuple[str, str, str]
+BackorderKey = tuple[str, str, str]
 
 
 @dataclass(slots=True)
@@ -33,10 +30,13 @@ class StockLevel:
 
 @dataclass(slots=True)
 class StockRows:
-    """The stock and backorder rows that a batch affects. A `queued` value of 0 means absent or to be deleted."""
+    """The stock and backorder rows that a batch affects. A backorder of 0 units is absent or will be deleted.
+
+    Backorder quantities are stored because the events that replace or withdraw a backorder omit its previous quantity.
+    """
 
     levels: MutableMapping[StockKey, StockLevel] = field(default_factory=dict)
-    queued: MutableMapping[QueueKey, int] = field(default_factory=dict)
+    queued: MutableMapping[BackorderKey, int] = field(default_factory=dict)
 
 
 def stock_key(envelope: EventEnvelope) -> StockKey:
@@ -47,7 +47,7 @@ def stock_key(envelope: EventEnvelope) -> StockKey:
     return warehouse, sku
 
 
-def queue_key(envelope: EventEnvelope) -> QueueKey | None:
+def queue_key(envelope: EventEnvelope) -> BackorderKey | None:
     """Return the key of the backorder that the event changes, if any."""
     match envelope.event:
         case stock.StockBackordered(order_id=order_id) | stock.BackorderWithdrawn(order_id=order_id):

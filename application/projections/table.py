@@ -1,4 +1,4 @@
-"""The declaration of a projection's table, and validation of the values written to it."""
+"""Declare the columns and keys of a projection's table, and validate the values written to it."""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -67,7 +67,8 @@ def validate_name(kind: str, name: object) -> None:
     """Raise `Misconfigured` unless the name is an SQL identifier with room for a prefix and suffix."""
     if not isinstance(name, str) or not re.fullmatch(r"[a-z][a-z0-9_]{0,44}", name):
         raise Misconfigured(
-            f"invalid {kind} name {name!r}: use 1 to 45 lowercase letters, digits or underscores, a letter first"
+            f"invalid {kind} name {name!r}: use 1 to 45 lowercase letters, digits or underscores, "
+            "starting with a letter"
         )
 
 

@@ -1,4 +1,4 @@
-"""Find the custom projections that no projector updates."""
+"""Find the user-defined projections that no running process is keeping up to date."""
 
 from collections.abc import Callable, Iterable
 
@@ -11,7 +11,7 @@ RESTART_ADVICE = "start or restart the projector, which loads custom projections
 
 
 def unassigned(statuses: Iterable[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]]) -> list[str]:
-    """Return the names of custom projections without a lease holder, or none if the leases cannot be read."""
+    """Return the names of custom projections without a lease owner, or none if the leases cannot be read."""
     custom = [status.name for status in statuses if not status.built_in]
     if not custom:
         return []

@@ -1,6 +1,5 @@
-"""Read-only queries shared by the CLI, the dashboard and the other entry points.
+"""Read-only queries shared by the CLI, the dashboard and the API.
 
-Callers must pass IDs in their stored form, which `domain.id_encoding.encode_id` produces. Results contain IDs as
-originally submitted, except inside domain objects, which keep the stored form. Personal data is decrypted only when the
-caller passes `personal_data=True`.
+Pass order IDs and SKUs percent-encoded, as the database stores them. Results contain decoded IDs, except inside domain
+objects. Personal data is decrypted only if the caller asks for it.
 """

@@ -25,7 +25,7 @@ MAX_LAG_S = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttentionItem:
-    """What is wrong, the next action in words, and the CLI command for it. A breaker's `key` is its service."""
+    """A problem, the recommended action and its CLI command. For a circuit breaker, `key` is the service name."""
 
     kind: Kind
     key: str
@@ -47,7 +47,7 @@ class AttentionPage(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttentionQuery:
-    """Its cost depends on the number of open items, not on the number of orders."""
+    """Lists open problems. The query time depends on the number of problems, not on the number of orders."""
 
     models: ReadModels
     breakers: BreakerControl
@@ -69,18 +69,18 @@ class AttentionQuery:
     def counts(self) -> dict[Kind, int]:
         """Return the number of items of each kind that has any."""
         counts = self.models.attention_counts(stalled=self.stall() is not None)
-        counts[Kind.BREAKER] = len(self._limited())
+        counts[Kind.BREAKER] = len(self._tripped_or_forced())
         return {kind: counts[kind] for kind in Kind if counts.get(kind)}
 
     def lag_s(self) -> float:
         """Return the age of the oldest event that the list does not reflect yet."""
         return self.projections(["attention"])[0].lag_s
 
-    def _limited(self) -> list[BreakerView]:
+    def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
 
     def _breakers(self) -> Iterator[AttentionItem]:
-        for breaker in self._limited():
+        for breaker in self._tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
             action = f"Check the {name} service; the breaker closes automatically when it recovers."
@@ -112,7 +112,11 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
         problem, action = f"Blocked by a discarded {problem}", "Restore the dead letter, or cancel the order."
         command = recovery_commands(row.order_id)
     elif kind is Kind.STALLED and stall:
-        problem, action, command = f"Not planned: {stall.why}", "Get stock allocation running again.", stall.fix
+        problem, action, command = (
+            f"Stock is not allocated:{stall.why}",
+            "Get stock allocation running again.",
+            stall.fix,
+        )
     return AttentionItem(
         kind=kind,
         key=row.key,

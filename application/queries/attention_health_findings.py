@@ -11,7 +11,10 @@ MAX_LISTED = 5
 
 
 class KindCheck(NamedTuple):
-    """A check's stable name, its state if there are items, and its text, if any, when there are none."""
+    """The health check for one kind of problem.
+
+    `name` must not change. The check reports `state` if there are problems, and otherwise `all_clear`, if that is set.
+    """
 
     name: str
     state: State = "warn"
@@ -38,7 +41,7 @@ CHECKS: Mapping[Kind, KindCheck] = {
 
 
 def examine(query: AttentionQuery) -> Iterator[Finding]:
-    """Name the newest items of each kind, with the next action for the first.
+    """Yield findings that list the newest problems of each kind and say how to fix the first one.
 
     Stalled orders are left out, because `doctor.stalled_allocation` already reports them.
     """

@@ -27,7 +27,10 @@ class HistoryEntry(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLetterDetail:
-    """`retry` is what a retry would do. `resolution` is set if an operator can resolve the dead letter manually."""
+    """A dead letter with its history.
+
+    `retry` is what a retry would do. `resolution` is set if an operator can resolve the dead letter manually.
+    """
 
     record: DeadLetterRecord
     retry: DryRunResult
@@ -42,7 +45,7 @@ class DeadLetterQuery:
     keys: Callable[[], Decryptor]
 
     def get(self, letter_id: int, *, personal_data: bool = False) -> DeadLetterDetail:
-        """Raises `CommandRefused` if it does not exist.
+        """Return the dead letter. Raises `CommandRefused` if it does not exist.
 
         `personal_data` applies to the history. `record` is complete, so the caller decides whether to show its body.
         """
@@ -68,15 +71,15 @@ class DeadLetterQuery:
         )
 
     def _resolution(self, record: DeadLetterRecord) -> Resolution | None:
-        run = record.run
-        if run is None or record.state not in {DeadLetterState.OPEN, DeadLetterState.DISCARDED}:
+        job = record.run
+        if job is None or record.state not in {DeadLetterState.OPEN, DeadLetterState.DISCARDED}:
             return None
         try:
-            view = view_of(run.order_id, self.manager.store.read_orders([run.order_id]))
+            view = view_of(job.order_id, self.manager.store.read_orders([job.order_id]))
         except Poison:  # the advice already reports an unreadable order
             return None
         if view.order.placed is None:
             return None
-        if is_rejected_refund(view, run):
+        if is_rejected_refund(view, job):
             return "refused_refund"
-        return "unknown_outcome" if can_resolve(view, run) else None
+        return "unknown_outcome" if can_resolve(view, job) else None

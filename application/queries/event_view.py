@@ -1,8 +1,4 @@
-"""Convert events for display: decode IDs and decrypt or redact personal data.
-
-Timestamps and free text are shown unchanged. So are idempotency keys, so that operators can find them in the records of
-an external service such as the payment gateway.
-"""
+"""Prepare events for display: decode percent-encoded IDs, and decrypt or redact personal data."""
 
 from datetime import datetime
 from typing import Any
@@ -45,7 +41,11 @@ def redacted(event: object) -> dict[str, Any]:
 
 
 def display_data(event: object, decryptor: Decryptor) -> dict[str, Any]:
-    """Return an event's data with personal data decrypted. Erased values become a placeholder."""
+    """Return an event's data with personal data decrypted. Erased values become a placeholder.
+
+    Timestamps, free text and idempotency keys are not decoded. Operators need the exact key to find a request in the
+    records of an external service.
+    """
     data = to_builtins(event, builtin_types=(datetime,))
     return {name: _display_value(value, name, decryptor) for name, value in data.items()}
 

@@ -1,4 +1,4 @@
-"""Query the job queue and find orders whose jobs are missing."""
+"""List and count queued jobs, and find open orders that are stuck because they have no job."""
 
 from dataclasses import dataclass, replace
 from typing import Protocol
@@ -21,7 +21,7 @@ class JobQuery:
     policy: Policy
 
     def find(self, *, order_id: str | None = None, state: str | None = None) -> list[RunRow]:
-        return [run for run in self.store.runs(order_id) if state in (None, run.state)]
+        return [job for job in self.store.runs(order_id) if state in (None, job.state)]
 
     def counts(self) -> JobCounts:
         return self.diagnosis.job_counts()

@@ -1,4 +1,4 @@
-"""Read the printable file of a shipping label. The file contains the customer's address."""
+"""Load and decrypt shipping label files for printing."""
 
 from dataclasses import dataclass
 
@@ -37,7 +37,7 @@ class LabelDocuments:
             (parcel.is_pickup(), "it is a store pickup"),
             (not parcel.tracking, "none was bought yet"),
             (not parcel.followed, "its label is bought outside Orderwright"),
-            (parcel.voided, "the label was voided at the provider"),
+            (parcel.voided, "the label was voided at the shipping provider"),
             (outdated, "the address has changed, and the new label was not bought yet"),
         ):
             if applies:
@@ -58,7 +58,9 @@ class LabelDocuments:
     def by_key(self, key: str) -> LabelDocument:
         """Return the label that was bought with this idempotency key."""
         if (label := self.files.get(key)) is None:
-            raise CommandRefused("there is no label file: the carrier sent none, or label_retention_days have passed")
+            raise CommandRefused(
+                "there is no label file: the carrier sent none, or it was deleted after label_retention_days"
+            )
         if (customer_key := self.key_store.key(label.owner)) is None:
             raise CommandRefused("the label was erased with the customer's personal data")
         return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))

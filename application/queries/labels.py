@@ -1,4 +1,4 @@
-"""Display labels and formatting helpers shared by the CLI and the dashboard."""
+"""Format durations, amounts and the names of steps and services for the CLI and the dashboard."""
 
 from collections.abc import Mapping
 

@@ -40,7 +40,11 @@ class OrderEvent:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderDetail:
-    """`unpaid` lists parcels that shipped without payment. `stall` is set if a planning stall affects this order."""
+    """An order with its events, jobs and status.
+
+    `unpaid` lists the parcels that shipped without payment. `stall` is set if the order is waiting for stock allocation
+    and allocation has stalled.
+    """
 
     summary: OrderSummary
     view: OrderView
@@ -54,7 +58,7 @@ class OrderDetail:
 
     @property
     def attention(self) -> list[Item]:
-        """The order's needs-attention items. Its dead letters are in `runs`."""
+        """The order's problems that need an operator's attention, except for its failed jobs."""
         return [] if self.is_historical else order_items(self.view)
 
     @property
@@ -107,11 +111,11 @@ class OrderDetailQuery:
         """
         events, keys = order_events(self.store, order_id, as_of), self.keys()
         summary, view = fold_order(events), view_of(order_id, events)
-        runs = self.store.runs(order_id) if as_of is None else []
+        jobs = self.store.runs(order_id) if as_of is None else []
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
         owed = unpaid_parcel_numbers(view) if summary.outcome is None else []
-        stall = self.stall() if any(run.key.step is Step.ALLOCATE for run in runs) else None
+        stall = self.stall() if any(job.key.step is Step.ALLOCATE for job in jobs) else None
         if stall and order_id not in stall.orders:
             stall = None
         return OrderDetail(
@@ -119,29 +123,29 @@ class OrderDetailQuery:
             view=view,
             lines=events[0].event.lines,
             events=[_event(event, keys if personal_data else None) for event in events],
-            runs=runs,
+            runs=jobs,
             unpaid=owed,
             stall=stall,
-            status=self._status(summary, view, runs, stall, is_unpaid=bool(owed))
+            status=self._status(summary, view, jobs, stall, is_unpaid=bool(owed))
             if as_of is None
             else _past(events[-1]),
             is_historical=as_of is not None,
         )
 
     def _status(
-        self, summary: OrderSummary, view: OrderView, runs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
+        self, summary: OrderSummary, view: OrderView, jobs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
     ) -> BlockingReason:
-        services = {run.parked_on or DEPENDENCY.get(run.key.step, "") for run in runs if run.state == "ready"} - {""}
+        services = {job.parked_on or DEPENDENCY.get(job.key.step, "") for job in jobs if job.state == "ready"} - {""}
         breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
-        holder = next((run.holder for run in runs if run.state == "running" and run.holder), None)
-        worker = self.diagnosis.holder(holder) if holder else ""
+        lease_owner = next((job.holder for job in jobs if job.state == "running" and job.holder), None)
+        worker = self.diagnosis.holder(lease_owner) if lease_owner else ""
         stalled = stall.why if stall else ""
         return describe_status(
             summary,
-            runs,
+            jobs,
             breakers,
             now=self.store.now(),
-            holder=worker,
+            worker=worker,
             stalled=stalled,
             unpaid=is_unpaid,
             hold=describe_holds(view),

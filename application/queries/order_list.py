@@ -1,4 +1,4 @@
-"""Order lists and totals, from the read models."""
+"""Query filtered order lists and order totals from the read models."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -13,7 +13,11 @@ PAGE = 500
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderListQuery:
-    """`keys` shows placeholders to a database login without access to customer keys; `search_keys` raises instead."""
+    """Lists and counts orders.
+
+    If the database login cannot read the customers' encryption keys, the store from `keys` returns placeholders and the
+    store from `search_keys` raises an error.
+    """
 
     models: ReadModelRouter
     keys: Callable[[], KeyStore]

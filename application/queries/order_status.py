@@ -33,7 +33,7 @@ class OrderState(Protocol):
 class BlockingReason:
     """An order's status message.
 
-    `tone` is "stuck" (needs an operator), "waits", "moves" or "ended". `more` holds details such as the last error. If
+    `tone` is "stuck" (needs an operator), "waits", "moves" or "ended". `detail` adds context such as the last error. If
     `at` is set, the caller appends it to the message in the reader's time zone.
     """
 
@@ -47,11 +47,11 @@ class BlockingReason:
 
 def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     order: OrderState,
-    runs: Sequence[RunRow],
+    jobs: Sequence[RunRow],
     breakers: Mapping[str, "BreakerView"],
     *,
     now: datetime,
-    holder: str = "",
+    worker: str = "",
     stalled: str = "",
     unpaid: bool = False,
     hold: BlockingReason | None = None,
@@ -62,11 +62,11 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     result of `describe_holds`.
     """
     return (
-        _stuck(order, runs, stalled, hold, unpaid=unpaid)
-        or _running(runs, holder)
-        or _blocked_by_breaker(runs, breakers, now)
-        or _due(runs, now)
-        or _waiting(order, runs, now)
+        _stuck(order, jobs, stalled, hold, unpaid=unpaid)
+        or _running(jobs, worker)
+        or _blocked_by_breaker(jobs, breakers, now)
+        or _due(jobs, now)
+        or _waiting(order, jobs, now)
     )
 
 
@@ -86,9 +86,9 @@ def describe_holds(view: OrderView) -> BlockingReason | None:
 
 
 def _stuck(
-    order: OrderState, runs: Sequence[RunRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
+    order: OrderState, jobs: Sequence[RunRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
 ) -> BlockingReason | None:
-    if dead := next((run for run in runs if run.state == "dead"), None):
+    if dead := next((job for job in jobs if job.state == "dead"), None):
         message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
         return BlockingReason("stuck", message, dead.last_error or "")
     if unpaid:
@@ -104,51 +104,51 @@ def _stuck(
     )
 
 
-def _running(runs: Sequence[RunRow], holder: str) -> BlockingReason | None:
-    for run in runs:
-        if run.state == "running":
-            attempt = f" (attempt {run.attempts})" if run.attempts > 1 else ""
+def _running(jobs: Sequence[RunRow], worker: str) -> BlockingReason | None:
+    for job in jobs:
+        if job.state == "running":
+            attempt = f" (attempt {job.attempts})" if job.attempts > 1 else ""
             return BlockingReason(
-                "moves", f"In progress: a worker is trying to {_step(run)}{attempt}.", _last_error(run), worker=holder
+                "moves", f"In progress: a worker is trying to {_step(job)}{attempt}.", _last_error(job), worker=worker
             )
     return None
 
 
 def _blocked_by_breaker(
-    runs: Sequence[RunRow], breakers: Mapping[str, "BreakerView"], now: datetime
+    jobs: Sequence[RunRow], breakers: Mapping[str, "BreakerView"], now: datetime
 ) -> BlockingReason | None:
-    """Report a job blocked by a circuit breaker, whether a worker has parked it or it is still unclaimed."""
-    for run in runs:
-        service = DEPENDENCY.get(run.key.step, "") if run.due_at <= now else ""
-        breaker = breakers.get(run.parked_on or service)
+    """Report a job blocked by a circuit breaker, whether a worker has postponed it or it is still unclaimed."""
+    for job in jobs:
+        service = DEPENDENCY.get(job.key.step, "") if job.due_at <= now else ""
+        breaker = breakers.get(job.parked_on or service)
         if breaker is not None and breaker.state is not State.CLOSED:
             service = SERVICES.get(breaker.dependency, breaker.dependency)
             message = (
-                f"Waiting to {_step(run)}: the circuit breaker for {service} is {spaced(breaker.state)} "
+                f"Waiting to {_step(job)}: the circuit breaker for {service} is {spaced(breaker.state)} "
                 f"({_job_count(breaker.waiting)} waiting)."
             )
             return BlockingReason("waits", message, breaker.why)
     return None
 
 
-def _due(runs: Sequence[RunRow], now: datetime) -> BlockingReason | None:
-    due = [run for run in runs if run.due_at <= now]
+def _due(jobs: Sequence[RunRow], now: datetime) -> BlockingReason | None:
+    due = [job for job in jobs if job.due_at <= now]
     if not due:
         return None
-    run = min(due, key=lambda run: run.due_at)
-    waited = now - run.due_at
+    job = min(due, key=lambda job: job.due_at)
+    waited = now - job.due_at
     if waited > OVERDUE_AFTER:
         message = (
-            f"Waiting for {format_duration(waited.total_seconds())} to {_step(run)}: "
-            f"no worker has claimed the job.{_attempts_suffix(run)}"
+            f"Waiting for {format_duration(waited.total_seconds())} to {_step(job)}: "
+            f"no worker has claimed the job.{_attempts_suffix(job)}"
         )
-        return BlockingReason("waits", message, _last_error(run))
+        return BlockingReason("waits", message, _last_error(job))
     return BlockingReason(
-        "moves", f"Queued: the next free worker will {_step(run)}.{_attempts_suffix(run)}", _last_error(run)
+        "moves", f"Queued: the next free worker will {_step(job)}.{_attempts_suffix(job)}", _last_error(job)
     )
 
 
-def _waiting(order: OrderState, runs: Sequence[RunRow], now: datetime) -> BlockingReason:
+def _waiting(order: OrderState, jobs: Sequence[RunRow], now: datetime) -> BlockingReason:
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
@@ -156,7 +156,7 @@ def _waiting(order: OrderState, runs: Sequence[RunRow], now: datetime) -> Blocki
         numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
         return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.")
     scheduled = sorted(
-        (run for run in runs if run.due_at > now), key=lambda run: (run.key.step is Step.EXPIRE, run.due_at)
+        (job for job in jobs if job.due_at > now), key=lambda job: (job.key.step is Step.EXPIRE, job.due_at)
     )
     if order.outcome is None and order.stage == "backordered":
         missing = order.units_backordered
@@ -164,25 +164,25 @@ def _waiting(order: OrderState, runs: Sequence[RunRow], now: datetime) -> Blocki
             "waits", f"Backordered: {missing} {'unit is' if missing == 1 else 'units are'} out of stock."
         )
     if scheduled:
-        run = scheduled[0]
+        job = scheduled[0]
         return BlockingReason(
-            "waits", f"Scheduled to {_step(run)}.{_attempts_suffix(run)} Not before", _last_error(run), run.due_at
+            "waits", f"Scheduled to {_step(job)}.{_attempts_suffix(job)} Not before", _last_error(job), job.due_at
         )
     if order.outcome is not None:
         return BlockingReason("ended", f"Finished ({spaced(order.outcome)}): no further steps.")
     return BlockingReason("stuck", "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit.")
 
 
-def _step(run: RunRow) -> str:
-    return STEPS[run.key.step]
+def _step(job: RunRow) -> str:
+    return STEPS[job.key.step]
 
 
-def _attempts_suffix(run: RunRow) -> str:
-    return f" Attempted {_times(run.attempts)}." if run.attempts else ""
+def _attempts_suffix(job: RunRow) -> str:
+    return f" Attempted {_times(job.attempts)}." if job.attempts else ""
 
 
-def _last_error(run: RunRow) -> str:
-    return run.last_error or ""
+def _last_error(job: RunRow) -> str:
+    return job.last_error or ""
 
 
 def _job_count(count: int) -> str:

@@ -35,7 +35,7 @@ class PipelineOverview:
 
 
 class PipelineQuery:
-    """Caches its expensive parts for a few seconds, because every open dashboard polls it."""
+    """Builds the overview. Expensive results are cached for a few seconds, because every open dashboard polls."""
 
     def __init__(  # noqa: PLR0913 - one argument per data source
         self,

@@ -20,7 +20,7 @@ from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReconciliationQuery:
-    """The payment comparisons stream their differences from `compare()`; their totals are complete afterwards."""
+    """Creates reconcilers. A payment reconciler's totals are complete only after its `compare()` is fully iterated."""
 
     store: QueryStore
     bindings: PaymentBindings

@@ -1,4 +1,4 @@
-"""Query returns. The results have order IDs and SKUs as the shop spells them, and contain no personal data."""
+"""Query product returns. The results contain no personal data."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -111,7 +111,10 @@ def return_entry(view: OrderView, number: int) -> ReturnEntry:
 
 
 def replacement_links(store: EventReader, orders: Iterable[OrderPlaced]) -> dict[str, RecordedEvent]:
-    """Return the `ReplacementLinked` events of these orders by encoded ID. Only free orders need a database read."""
+    """Return the `ReplacementLinked` events of these orders by encoded ID.
+
+    A replacement order always has a total of zero, so other orders are not looked up.
+    """
     free = {returns_stream(order.order_id): order.order_id for order in orders if not order.total.amount}
     events = store.read(dict.fromkeys(free, 0)) if free else ()
     return {free[recorded.stream]: recorded for recorded in events if isinstance(recorded.event, ReplacementLinked)}

@@ -1,4 +1,4 @@
-"""Stock levels by warehouse and SKU."""
+"""Query current stock levels by warehouse and SKU."""
 
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,6 @@
-"""The payments report: one row per movement of money at the payment provider.
+"""The payments report: one row per capture, refund or chargeback.
 
-Each row shows how one event changed a payment's captured or refunded amount. Payment reconciliation checks the same
-amounts against the payment provider's records, so the report and the reconciliation have the same totals.
+The report uses the same captured and refunded amounts that reconciliation checks against the payment provider.
 """
 
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""The returns report: one row per order line each time that units are requested, received or settled."""
+"""The product returns report: one row per order line for each step of a return, such as its request or receipt."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date
