@@ -95,7 +95,7 @@ def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, s
     submit(shopify_rows())
     for changes, code in (({"Lineitem sku": ""}, 1), ({"Financial Status": "disputed"}, 0)):
         path = write_rows(tmp_path / "later", shopify_rows(changes))
-        assert "earlier import is still active" in operator.run(f"submit {path}", code).stderr
+        assert "version imported earlier is still active" in operator.run(f"submit {path}", code).stderr
 
 
 def test_the_rejects_file_can_be_submitted(operator, submit, tmp_path):
