@@ -16,13 +16,13 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from benchmarks import history, projectors
 from benchmarks.backorders import measure_backorders
-from benchmarks.ceilings import commits, copied_per_s, python_per_s
-from benchmarks.figures import PAGE, Figure, rows, text, update_page
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.idle import idle
 from benchmarks.latency import RATE, times_ms
 from benchmarks.machine import describe
+from benchmarks.machine_baselines import commits, copied_per_s, python_per_s
 from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, preloaded_database
+from benchmarks.result_tables import PAGE, Figure, rows, text, update_page
 from benchmarks.submission import submitted_per_s
 
 CEILING_S = 3.0

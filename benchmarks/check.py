@@ -1,8 +1,8 @@
 """Performance regression check. Exits with status 1 if a ratio exceeds its limit.
 
 The machine may be slow or busy, so the check compares measurements from the same run, mostly of CPU time. It uses the
-best of two interleaved rounds and generous limits. `--spoil` verifies the check itself by making every insert into the
-preloaded database scan thousands of events.
+best of two interleaved rounds and generous limits. The `--spoil` option verifies the check itself by making every
+insert into the preloaded database scan thousands of events.
 """
 
 import argparse
@@ -14,9 +14,9 @@ from dataclasses import dataclass
 import psycopg
 
 from benchmarks.backorders import measure_backorders
-from benchmarks.ceilings import commits
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.machine import describe
+from benchmarks.machine_baselines import commits
 from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, preloaded_database
 
 ROUNDS = 2

@@ -1,10 +1,11 @@
 """Measure the throughput of a deployment with default settings, from the first submission to the last closed order.
 
 Two workers, a relay and a projector run as separate processes, with a durable PostgreSQL server and the HTTP simulator.
-`orderwright submit` sends Northwind's orders, repeated under new IDs. All their lines are in stock.
+`orderwright submit` sends the Northwind sample orders, repeated under new IDs. All their lines are in stock.
 
-In the cases `rate-limit` and `concurrency-limit`, the payment service accepts 100 requests per second or 20 at once.
-It rejects further requests with 429 and `Retry-After: 1`. Its utilization is measured from its first to its last request.
+In the cases `rate-limit` and `concurrency-limit`, the payment service accepts 100 requests per second or 20 at once. It
+rejects further requests with 429 and `Retry-After: 1`. The service's utilization is measured from its first to its last
+request.
 """
 
 import argparse

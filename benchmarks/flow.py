@@ -1,7 +1,7 @@
 """End-to-end throughput benchmark: real worker processes take accepted orders through to close.
 
-Timing runs from the first wake-up to the last `OrderClosed`. Every order has one line, which is in stock. CPU time
-covers only the workers and PostgreSQL, so it remains meaningful on a shared machine.
+Timing runs from the first message that tells a worker about a job to the last `OrderClosed`. Every order has one line,
+which is in stock. CPU time covers only the workers and PostgreSQL, so it remains meaningful on a shared machine.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Benchmark how quickly a newly started worker plans orders when the database holds years of history.
+"""Benchmark how quickly a newly started worker allocates stock to orders when the database holds years of history.
 
 Each order has 26 SKUs, as in a gift shop, so a batch touches the stock of nearly every SKU. The worker starts twice on
 the same database: first without stock snapshots, then with those written by the first run.

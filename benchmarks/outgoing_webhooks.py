@@ -22,7 +22,8 @@ from tests.waiting import await_that
 SHIPPED = "SELECT count(*) FROM events WHERE type = 'HandedOver'"
 DELIVERED = "SELECT count(*) FROM outgoing_webhook_deliveries WHERE state = 'delivered'"
 ELAPSED_S = """
-    SELECT extract(epoch FROM max(attempted_at) - (SELECT min(recorded_at) FROM events WHERE type = 'OrderPlaced'))::float
+    SELECT extract(epoch FROM max(attempted_at)
+        - (SELECT min(recorded_at) FROM events WHERE type = 'OrderPlaced'))::float
     FROM outgoing_webhook_deliveries"""
 
 

@@ -1,6 +1,6 @@
 """Measure the database resources used per order, for planning disk space, vacuum and connections.
 
-One process of each role takes single-line orders from acceptance to close, with in-process gateways. PostgreSQL uses
+One process of each type takes single-line orders from acceptance to close, with in-process gateways. PostgreSQL uses
 its default settings, so checkpoints occur occasionally and the WAL includes full-page images.
 
 Every step deletes a row from `step_runs`, so vacuum matters most there. Autovacuum is disabled for that table until all

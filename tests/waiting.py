@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from threading import Event
 
-from tests.failures import WaitTimeout
+from tests.retryable_failures import WaitTimeout
 
 Condition = Callable[[], object]
 POLL_INTERVAL_S = 0.01

@@ -1,4 +1,4 @@
-"""The hold rule and the warehouse rule, called by a real worker."""
+"""Test the user-defined rules that put orders on hold and choose warehouses, with a real worker."""
 
 import sys
 from types import SimpleNamespace
@@ -36,11 +36,11 @@ def worker(shop, rules):
 def test_a_hold_stops_the_order_before_payment_until_it_is_released(shop, rules, worker):
     rules.hold = lambda order: f"Inspect the {order.lines[0].sku}"
     shop.place("o1")
-    drive(shop, shop.is_idle, woken=True)
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
     assert hold_cause(shop.view("o1"), HoldReason.BUSINESS_RULE) == "Inspect the cup"
     assert not shop.world.requests(AuthorizePayment)
     shop.handler.execute(ReleaseOrder("o1"), actor="operator")
-    drive(shop, lambda: shop.closed("o1"), woken=True)
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     assert shop.event_types("o1").count("HoldPlaced") == 1
 
 
@@ -49,20 +49,20 @@ def test_an_operators_concurrent_hold_does_not_hide_the_rules_reason(shop, rules
     hold = HoldOrder("o1", reason=HoldReason.BUSINESS_RULE)
     shop.world.after_call[AssessRisk] = lambda: shop.handler.execute(hold, actor="operator")
     shop.place("o1")
-    drive(shop, lambda: shop.is_idle() and not len(worker.loop.in_flight), woken=True)
+    drive(shop, lambda: shop.is_idle() and not len(worker.loop.in_flight), wake_ready_jobs=True)
     shop.handler.execute(ReleaseOrder("o1"), actor="operator")
-    drive(shop, shop.is_idle, woken=True)
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
     assert hold_cause(shop.view("o1"), HoldReason.BUSINESS_RULE) == "Inspect"
 
 
 def test_the_first_warehouse_with_stock_ships_and_an_omitted_one_never_does(shop, rules, worker):
     rules.rank = lambda order, _warehouses: ["south"] if order.order_id == "only" else ["south", "north"]
     shop.place("only", "fallback")
-    drive(shop, lambda: shop.closed("fallback") and shop.view("only").order.waits(), woken=True)
+    drive(shop, lambda: shop.closed("fallback") and shop.view("only").order.waits(), wake_ready_jobs=True)
     shop.receive("cup", warehouse="south")
     shop.receive("pot", warehouse="south")
     shop.place("preferred")
-    drive(shop, lambda: shop.closed("only", "preferred"), woken=True)
+    drive(shop, lambda: shop.closed("only", "preferred"), wake_ready_jobs=True)
     shipped_from = [shop.view(name).order.assignments[0].warehouse for name in ("fallback", "only", "preferred")]
     assert shipped_from == ["north", "south", "south"]
 
@@ -83,7 +83,7 @@ def test_a_failing_rule_stops_only_its_order(shop, rules, worker, name, invalid)
 
     setattr(rules, name, rule)
     shop.place(*results, "good")
-    drive(shop, lambda: shop.closed("good") and len(shop.store.dead_letters()) == len(results), woken=True)
+    drive(shop, lambda: shop.closed("good") and len(shop.store.dead_letters()) == len(results), wake_ready_jobs=True)
     reasons = [record.reason for record in shop.store.dead_letters()]
     assert all(f"rules_under_test:{name}" in reason for reason in reasons)
     assert any("raised KeyError at test_business_rules.py" in reason for reason in reasons)

@@ -1,4 +1,4 @@
-"""A table gives the same rows however it was saved, or an error that names the line and the cause."""
+"""Test that CSV import reads the same rows from every file variant, or reports the line and cause of an error."""
 
 import csv
 import os

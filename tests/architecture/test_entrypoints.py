@@ -1,4 +1,4 @@
-"""Entry points call commands and queries. Import contracts cannot see attribute access, so this test checks it."""
+"""Test that entry points use commands and queries, by checking attribute access that import-linter cannot see."""
 
 import ast
 from pathlib import Path

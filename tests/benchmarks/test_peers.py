@@ -1,4 +1,4 @@
-"""The job that Celery and DBOS run in the benchmark does the same work as Orderwright."""
+"""Test that the benchmark workflow for Celery and DBOS does the same work as Orderwright."""
 
 import psycopg
 import pytest

@@ -1,4 +1,4 @@
-"""Fill in the dashboard's forms in a hurry, and check the gateway's ledger and the stock."""
+"""Submit the dashboard's forms in a real browser, and check the resulting payments and stock levels."""
 
 import pytest
 from selenium.webdriver import Keys

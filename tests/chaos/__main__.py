@@ -1,4 +1,4 @@
-"""Run the fault matrix and print one line per row. Exit with 1 if any row fails.
+"""Run the chaos scenarios (the rows of the fault matrix) and print each result. Exit with 1 if any fails.
 
 See `python -m tests.chaos --help` for the options. The results are also written to `chaos-evidence/table.md`. A failed
 row saves its history, logs, tables, ledger and verdict in `chaos-evidence/` and prints a command to rerun it.

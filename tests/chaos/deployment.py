@@ -1,4 +1,4 @@
-"""A complete deployment under test: database, broker, simulated external services, roles and an operator."""
+"""A deployment under test: database, broker, simulated external services, processes and a simulated operator."""
 
 import json
 import sys

@@ -1,4 +1,4 @@
-"""Run a group of fault matrix rows in sequence on one deployment, replacing it after a failure."""
+"""Run a group of chaos scenarios in sequence on one deployment. The deployment is replaced after a failure."""
 
 import shutil
 import traceback
@@ -18,7 +18,7 @@ from tests.chaos.run import Run
 from tests.chaos.stall_monitor import StallMonitor
 from tests.chaos.verification import count_outcomes, judge_shop
 from tests.checker.sources import record
-from tests.failures import is_environmental
+from tests.retryable_failures import is_environmental
 from tests.waiting import comes_true
 
 IDLE_TIMEOUT_S = 90.0

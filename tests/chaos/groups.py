@@ -1,4 +1,4 @@
-"""The deployment that each group of fault matrix rows runs against."""
+"""Configure the deployment that each group of chaos scenarios runs against."""
 
 import tempfile
 from collections.abc import Callable, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Run the test-backed rows of the fault matrix in one pytest process and report a result per row."""
+"""Run the chaos scenarios that are implemented as pytest tests, and report one result per scenario."""
 
 import re
 import subprocess

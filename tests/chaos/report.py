@@ -1,4 +1,4 @@
-"""Format the fault matrix and its results for the terminal and as Markdown."""
+"""Format the list of chaos scenarios and their results for the terminal and as Markdown."""
 
 import os
 import platform

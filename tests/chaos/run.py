@@ -1,6 +1,6 @@
 """The context passed to each fault scenario: load generation, fault injection and progress queries.
 
-`ORDERWRIGHT_CHAOS_LENGTH` multiplies the duration and order count of the endurance rows.
+`ORDERWRIGHT_CHAOS_LENGTH` multiplies the duration and order count of the long-running scenarios.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Tests of the fault matrix registry, row selection and report."""
+"""Test how chaos scenarios are registered, selected and reported."""
 
 import ast
 import re

@@ -1,4 +1,4 @@
-"""`--again` reruns a row only if the environment failed and the checker found no violation."""
+"""Test that `--again` reruns a chaos scenario only if the test environment failed and no invariant was violated."""
 
 from dataclasses import replace
 from unittest.mock import Mock
@@ -9,7 +9,7 @@ from tests.chaos import __main__ as runner
 from tests.chaos import group_runner
 from tests.chaos.matrix import Outcome, load_rows
 from tests.checker.verdict import InvariantResult, Verdict
-from tests.failures import WaitTimeout
+from tests.retryable_failures import WaitTimeout
 
 
 @pytest.mark.parametrize(

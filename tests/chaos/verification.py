@@ -1,4 +1,4 @@
-"""Run the invariant checker on a deployment and count the results of one fault matrix row."""
+"""Run the invariant checker on a deployment and count the results of one chaos scenario."""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Corruptions of the golden order history. Each imitates one bug and is listed with the invariant that detects it."""
+"""Deliberate corruptions of a valid recorded order history. Each imitates a bug that a named invariant must detect."""
 
 import json
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Corruptions of the golden history with warehouse picks and refunds, and the invariants that detect them."""
+"""Deliberate corruptions of a recorded history of picks and refunds, each with the invariant that must detect it."""
 
 from collections.abc import Callable
 

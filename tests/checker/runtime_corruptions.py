@@ -1,4 +1,4 @@
-"""Corruptions of the golden history with observer samples and logs. Each violates exactly one invariant."""
+"""Deliberate corruptions of a recorded test run with database samples and logs. Each violates exactly one invariant."""
 
 import json
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Contract tests for circuit breaker stores. Subclasses provide a `board` fixture that returns the store."""
+"""Contract tests for circuit breaker stores. Subclasses provide a `breaker_store` fixture."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -65,90 +65,92 @@ def concurrent_runner(count: int) -> Iterator[Callable[[Callable[[int], int]], l
 class BreakerStoreContract:
     """Persistence and optimistic concurrency control of circuit breaker state."""
 
-    def test_store_is_initially_empty(self, board: BreakerStore) -> None:
-        now, breakers = board.read()
+    def test_store_is_initially_empty(self, breaker_store: BreakerStore) -> None:
+        now, breakers = breaker_store.read()
         assert breakers == {}
         assert now.tzinfo is not None
 
-    def test_all_fields_round_trip(self, board: BreakerStore) -> None:
-        assert board.compare_and_set(FULL_BREAKER, [], process="w1")
-        stored = board.read()[1]["payment"]
+    def test_all_fields_round_trip(self, breaker_store: BreakerStore) -> None:
+        assert breaker_store.compare_and_set(FULL_BREAKER, [], process="w1")
+        stored = breaker_store.read()[1]["payment"]
         assert replace(stored, version=0, why=FULL_BREAKER.why) == FULL_BREAKER
         assert stored.version == 1
 
-    def test_each_change_increments_the_version(self, board: BreakerStore) -> None:
-        board.compare_and_set(FULL_BREAKER, [], process="w1")
-        assert board.compare_and_set(replace(FULL_BREAKER, version=1, state=State.OPEN, permits=()), [], process="w1")
-        stored = board.read()[1]["payment"]
+    def test_each_change_increments_the_version(self, breaker_store: BreakerStore) -> None:
+        breaker_store.compare_and_set(FULL_BREAKER, [], process="w1")
+        assert breaker_store.compare_and_set(
+            replace(FULL_BREAKER, version=1, state=State.OPEN, permits=()), [], process="w1"
+        )
+        stored = breaker_store.read()[1]["payment"]
         assert (stored.version, stored.state, stored.permits) == (2, State.OPEN, ())
 
     @pytest.mark.parametrize("version", [0, 2])
-    def test_change_with_the_wrong_version_is_rejected(self, board: BreakerStore, version: int) -> None:
-        board.compare_and_set(FULL_BREAKER, [], process="w1")
-        assert not board.compare_and_set(
+    def test_change_with_the_wrong_version_is_rejected(self, breaker_store: BreakerStore, version: int) -> None:
+        breaker_store.compare_and_set(FULL_BREAKER, [], process="w1")
+        assert not breaker_store.compare_and_set(
             replace(FULL_BREAKER, version=version, state=State.OPEN), [OPENED], process="w2"
         )
-        assert board.read()[1]["payment"].state is State.HALF_OPEN
-        assert board.transitions() == []
+        assert breaker_store.read()[1]["payment"].state is State.HALF_OPEN
+        assert breaker_store.transitions() == []
 
-    def test_update_of_a_missing_breaker_is_rejected(self, board: BreakerStore) -> None:
-        assert not board.compare_and_set(replace(FULL_BREAKER, version=3), [OPENED], process="w2")
-        assert board.read()[1] == {}
+    def test_update_of_a_missing_breaker_is_rejected(self, breaker_store: BreakerStore) -> None:
+        assert not breaker_store.compare_and_set(replace(FULL_BREAKER, version=3), [OPENED], process="w2")
+        assert breaker_store.read()[1] == {}
 
-    def test_transitions_record_actor_time_and_reason(self, board: BreakerStore) -> None:
-        before, _ = board.read()
-        board.compare_and_set(FULL_BREAKER, [OPENED, FORCED], process="w1")
-        forced, opened = board.transitions("payment")
+    def test_transitions_record_actor_time_and_reason(self, breaker_store: BreakerStore) -> None:
+        before, _ = breaker_store.read()
+        breaker_store.compare_and_set(FULL_BREAKER, [OPENED, FORCED], process="w1")
+        forced, opened = breaker_store.transitions("payment")
         assert (opened.before, opened.after, opened.why, opened.who) == ("closed", "open", OPENED.why, "")
         assert (forced.why, forced.who, forced.process) == ("fraud", "ann", "w1")
         assert before <= opened.at <= forced.at
 
-    def test_transitions_can_be_filtered_by_service(self, board: BreakerStore) -> None:
-        board.compare_and_set(FULL_BREAKER, [OPENED], process="w1")
-        board.compare_and_set(replace(FULL_BREAKER, dependency="mail"), [OPENED, FORCED], process="w1")
-        assert [entry.dependency for entry in board.transitions(limit=2)] == ["mail", "mail"]
-        assert [entry.dependency for entry in board.transitions("payment")] == ["payment"]
+    def test_transitions_can_be_filtered_by_service(self, breaker_store: BreakerStore) -> None:
+        breaker_store.compare_and_set(FULL_BREAKER, [OPENED], process="w1")
+        breaker_store.compare_and_set(replace(FULL_BREAKER, dependency="mail"), [OPENED, FORCED], process="w1")
+        assert [entry.dependency for entry in breaker_store.transitions(limit=2)] == ["mail", "mail"]
+        assert [entry.dependency for entry in breaker_store.transitions("payment")] == ["payment"]
 
-    def test_normal_rate_ignores_dips_and_spikes(self, board: BreakerStore) -> None:
-        slot = int(board.read()[0].timestamp() // 2)
+    def test_normal_rate_ignores_dips_and_spikes(self, breaker_store: BreakerStore) -> None:
+        slot = int(breaker_store.read()[0].timestamp() // 2)
         counts = [20, 200, 200, 900, 30, 200, 200, 210]
         for age, count in enumerate(counts, start=1):
-            board.add_call_counts({("payment", slot - age): count // 2, ("mail", slot - age): 1}, slot_s=2.0)
-            board.add_call_counts({("payment", slot - age): count - count // 2}, slot_s=2.0)
-        assert board.normal_rate("payment", slot_s=2.0) == 100.0
+            breaker_store.add_call_counts({("payment", slot - age): count // 2, ("mail", slot - age): 1}, slot_s=2.0)
+            breaker_store.add_call_counts({("payment", slot - age): count - count // 2}, slot_s=2.0)
+        assert breaker_store.normal_rate("payment", slot_s=2.0) == 100.0
 
-    def test_normal_rate_requires_three_completed_slots(self, board: BreakerStore) -> None:
-        slot = int(board.read()[0].timestamp() // 2)
-        board.add_call_counts(
+    def test_normal_rate_requires_three_completed_slots(self, breaker_store: BreakerStore) -> None:
+        slot = int(breaker_store.read()[0].timestamp() // 2)
+        breaker_store.add_call_counts(
             {("payment", slot - 1): 500, ("payment", slot - 2): 500, ("payment", slot + 60): 500}, slot_s=2.0
         )
-        assert board.normal_rate("payment", slot_s=2.0) == 0.0
-        assert board.normal_rate("mail", slot_s=2.0) == 0.0
+        assert breaker_store.normal_rate("payment", slot_s=2.0) == 0.0
+        assert breaker_store.normal_rate("mail", slot_s=2.0) == 0.0
 
 
 class SharedBreakerContract:
     """Circuit breaker behavior when several processes share one store."""
 
-    def test_half_open_permit_limit_holds_across_processes(self, board: BreakerStore) -> None:
-        fleet = [FleetBreakers(board, process=f"w{number}", limits=LIMITS) for number in range(20)]
-        self.open(board)
+    def test_half_open_permit_limit_holds_across_processes(self, breaker_store: BreakerStore) -> None:
+        fleet = [FleetBreakers(breaker_store, process=f"w{number}", limits=LIMITS) for number in range(20)]
+        self.open(breaker_store)
         for breakers in fleet:
             breakers.refresh()
         with concurrent_runner(20) as run_concurrently:
             granted = run_concurrently(lambda number: fleet[number].grant("payment", 10))
         assert sum(granted) == LIMITS.permits
-        stored = board.read()[1]["payment"]
+        stored = breaker_store.read()[1]["payment"]
         assert (stored.state, len(stored.permits)) == (State.HALF_OPEN, LIMITS.permits)
 
-    def test_half_open_permit_limit_holds_across_threads(self, board: BreakerStore) -> None:
-        breakers = FleetBreakers(board, process="w", limits=LIMITS)
-        self.open(board)
+    def test_half_open_permit_limit_holds_across_threads(self, breaker_store: BreakerStore) -> None:
+        breakers = FleetBreakers(breaker_store, process="w", limits=LIMITS)
+        self.open(breaker_store)
         breakers.refresh()
         with concurrent_runner(20) as run_concurrently:
             assert sum(run_concurrently(lambda _: breakers.grant("payment", 10))) == LIMITS.permits
 
-    def test_concurrent_failures_open_the_breaker_once(self, board: BreakerStore) -> None:
-        fleet = [FleetBreakers(board, process=f"w{number}", limits=LIMITS) for number in range(10)]
+    def test_concurrent_failures_open_the_breaker_once(self, breaker_store: BreakerStore) -> None:
+        fleet = [FleetBreakers(breaker_store, process=f"w{number}", limits=LIMITS) for number in range(10)]
 
         def fail(number: int) -> int:
             for order in range(LIMITS.minimum_calls):
@@ -157,14 +159,14 @@ class SharedBreakerContract:
 
         with concurrent_runner(10) as run_concurrently:
             run_concurrently(fail)
-        assert [(entry.before, entry.after) for entry in board.transitions()] == [(State.CLOSED, State.OPEN)]
+        assert [(entry.before, entry.after) for entry in breaker_store.transitions()] == [(State.CLOSED, State.OPEN)]
 
-    def test_permits_of_a_crashed_process_expire(self, board: BreakerStore) -> None:
+    def test_permits_of_a_crashed_process_expire(self, breaker_store: BreakerStore) -> None:
         crashed, survivor = (
-            FleetBreakers(board, process=name, limits=SHORT_PERMITS, refresh_interval_s=0.0)
+            FleetBreakers(breaker_store, process=name, limits=SHORT_PERMITS, refresh_interval_s=0.0)
             for name in ("died", "lives")
         )
-        self.open(board)
+        self.open(breaker_store)
         crashed.refresh()
         assert crashed.grant("payment", 10) == SHORT_PERMITS.permits
         deadline = time.monotonic() + TIMEOUT_S
@@ -174,24 +176,25 @@ class SharedBreakerContract:
             granted = survivor.grant("payment", 10)
         assert granted == SHORT_PERMITS.permits
 
-    def test_successful_probes_are_counted_across_processes(self, board: BreakerStore) -> None:
+    def test_successful_probes_are_counted_across_processes(self, breaker_store: BreakerStore) -> None:
         first, second = (
-            FleetBreakers(board, process=name, limits=LIMITS, refresh_interval_s=0.0) for name in ("one", "other")
+            FleetBreakers(breaker_store, process=name, limits=LIMITS, refresh_interval_s=0.0)
+            for name in ("one", "other")
         )
-        self.open(board)
+        self.open(breaker_store)
         for number, breakers in enumerate((first, second)):
             breakers.refresh()
             assert breakers.grant("payment", 1) == 1
             breakers.admit("payment", run(number))
         for number, breakers in enumerate((first, second)):
             breakers.report("payment", run(number), None, 0.0)
-        assert board.read()[1]["payment"].state is State.RECOVERING
+        assert breaker_store.read()[1]["payment"].state is State.RECOVERING
 
     def test_rate_limit_tokens_are_shared_across_processes(
-        self, board: BreakerStore, monkeypatch: pytest.MonkeyPatch
+        self, breaker_store: BreakerStore, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(board, "count_waiting", lambda _, limit: limit)
-        now, _ = board.read()
+        monkeypatch.setattr(breaker_store, "count_waiting", lambda _, limit: limit)
+        now, _ = breaker_store.read()
         rate, skew_s = 200.0, 0.1  # each process estimates the store's clock from its last response
         state = Breaker(
             dependency="payment",
@@ -201,23 +204,23 @@ class SharedBreakerContract:
             steady_until=now + timedelta(hours=1),
             tokens_at=now,
         )
-        board.compare_and_set(state, [], process="w")
-        fleet = [FleetBreakers(board, process=f"w{number}", refresh_interval_s=0.0) for number in range(8)]
+        breaker_store.compare_and_set(state, [], process="w")
+        fleet = [FleetBreakers(breaker_store, process=f"w{number}", refresh_interval_s=0.0) for number in range(8)]
         for breakers in fleet:
             breakers.refresh()
         with concurrent_runner(8) as run_concurrently:
             granted = sum(run_concurrently(lambda number: sum(fleet[number].grant("payment", 5) for _ in range(20))))
-        elapsed_s = (board.read()[0] - now).total_seconds()
+        elapsed_s = (breaker_store.read()[0] - now).total_seconds()
         assert granted <= rate * (elapsed_s + skew_s) + 1
 
     @staticmethod
-    def open(board: BreakerStore) -> None:
+    def open(breaker_store: BreakerStore) -> None:
         """Force the breaker open, then clear the override so that it can be probed immediately."""
-        now, _ = board.read()
+        now, _ = breaker_store.read()
         breaker = Breaker(dependency="payment")
         for to in (State.OPEN, None):
             breaker, _ = apply(breaker, Force(to=to, until=None, who="ann", why="x"), now, SHORT_PERMITS)
-        assert board.compare_and_set(breaker, [], process="test")
+        assert breaker_store.compare_and_set(breaker, [], process="test")
 
 
 LIMITS = Limits()

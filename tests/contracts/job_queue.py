@@ -1,7 +1,7 @@
 """Contract tests for the job queue: enqueueing, claims, wake-ups and worker leases.
 
 Subclasses provide the fixtures `store` and `advance`, which moves the store's clock forward. An adapter must also pass
-the contracts in `poison_runs` and `run_disposition`.
+the contracts in `poison_jobs` and `job_results`.
 """
 
 from collections import Counter
@@ -45,7 +45,7 @@ class WorkerFixtures:
 class ClaimingContract(WorkerFixtures):
     """Enqueueing and claiming runs."""
 
-    def test_claiming_a_run_counts_an_attempt(self, store: Store, holder: LeaseOwner) -> None:
+    def test_claiming_a_job_counts_an_attempt(self, store: Store, holder: LeaseOwner) -> None:
         enqueue(store, run_key())
         [run] = store.claim(["o1"], [Step.LABEL], holder)
         assert (run.key, run.attempts) == (run_key(), 1)
@@ -53,7 +53,7 @@ class ClaimingContract(WorkerFixtures):
         assert stored is not None
         assert (stored.state, stored.attempts, stored.holder, stored.epoch) == ("running", 1, holder.id, run.epoch)
 
-    def test_a_claimed_run_is_not_claimed_again(self, store: Store, holder: LeaseOwner, other: LeaseOwner) -> None:
+    def test_a_claimed_job_is_not_claimed_again(self, store: Store, holder: LeaseOwner, other: LeaseOwner) -> None:
         enqueue(store, run_key())
         assert len(store.claim(["o1"], ALL_STEPS, holder)) == 1
         assert list(store.claim(["o1"], ALL_STEPS, other)) == []
@@ -72,12 +72,12 @@ class ClaimingContract(WorkerFixtures):
         enqueue(store, run_key())
         assert [stored.key for stored in store.runs()] == [run_key()]
 
-    def test_part_and_ordinal_distinguish_runs(self, store: Store, holder: LeaseOwner) -> None:
+    def test_part_and_ordinal_distinguish_jobs(self, store: Store, holder: LeaseOwner) -> None:
         keys = {run_key(part=1), run_key(part=2), run_key(part=1, ordinal=2)}
         enqueue(store, *keys)
         assert {run.key for run in store.claim(["o1"], ALL_STEPS, holder)} == keys
 
-    def test_enqueue_does_not_modify_an_existing_run(self, store: Store, holder: LeaseOwner) -> None:
+    def test_enqueue_does_not_modify_an_existing_job(self, store: Store, holder: LeaseOwner) -> None:
         enqueue(store, run_key("o1"), run_key("o2"))
         claim(store, run_key("o1"), holder)
         settle(store, claim(store, run_key("o2"), holder), "dead", error="no")
@@ -91,7 +91,7 @@ class ClaimingContract(WorkerFixtures):
         advance(2 * HOUR)
         assert len(store.claim(["o1"], ALL_STEPS, holder)) == 1
 
-    def test_carried_run_is_claimed_with_the_appending_workers_token(self, store: Store, holder: LeaseOwner) -> None:
+    def test_carried_job_is_claimed_with_the_appending_workers_token(self, store: Store, holder: LeaseOwner) -> None:
         wanted = [DesiredRun(run_key("o1")), DesiredRun(run_key("o2"))]
         carried = frozenset({run_key("o1")})
         store.append([queue_request(wanted=wanted, carried=carried)], holder=holder)
@@ -101,7 +101,7 @@ class ClaimingContract(WorkerFixtures):
         assert state(store, run_key("o2")) == "ready"
         assert settle(store, Run(run_key("o1"), 1, holder.epoch), "done") == "appended"
 
-    def test_carried_runs_require_a_lease_owner(self, store: Store) -> None:
+    def test_carried_jobs_require_a_lease_owner(self, store: Store) -> None:
         with pytest.raises(ValueError, match="carrie[sd]"):
             store.append([queue_request(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))])
 
@@ -115,7 +115,7 @@ class ClaimingContract(WorkerFixtures):
         assert len(set(epochs)) == 6
         assert max(run.epoch for run in first) < min(run.epoch for run in second)
 
-    def test_concurrent_workers_never_claim_the_same_run(self, store: Store) -> None:
+    def test_concurrent_workers_never_claim_the_same_job(self, store: Store) -> None:
         orders = [f"o{n}" for n in range(60)]
         enqueue(store, *[run_key(order_id) for order_id in orders])
         claimed: list[RunKey] = []
@@ -132,7 +132,7 @@ class ClaimingContract(WorkerFixtures):
 class WakeupContract(WorkerFixtures):
     """Wake-ups and polling for runs that no worker has claimed."""
 
-    def test_new_run_has_a_grace_period_before_its_wakeup(
+    def test_new_job_has_a_grace_period_before_its_wakeup(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:
         enqueue(store, run_key())
@@ -174,14 +174,14 @@ class WakeupContract(WorkerFixtures):
         orders = {f"o{number}" for number in range(30)}
         enqueue(store, *map(run_key, sorted(orders)))
         advance(timedelta(seconds=20))
-        woken = [
+        wakeups = [
             order_id
             for owned in ({0, 2}, {1})
             for _, order_id in store.take_due_wakeups(
                 99, ALL_STEPS, portion=PartitionSet(partitions=3, owned=owned, takeover_after=HOUR)
             )
         ]
-        assert Counter(woken) == dict.fromkeys(orders, 1)
+        assert Counter(wakeups) == dict.fromkeys(orders, 1)
 
     def test_other_partitions_are_woken_only_after_a_timeout(self, store: Store, advance: Advance) -> None:
         enqueue(store, *map(run_key, ("o1", "o2", "o3")))
@@ -194,7 +194,7 @@ class WakeupContract(WorkerFixtures):
         assert len(store.take_due_wakeups(2, ALL_STEPS, portion=unassigned)) == 2
         assert len(store.take_due_wakeups(9, ALL_STEPS, portion=assigned)) == 1
 
-    def test_wakeup_does_not_claim_the_run(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
+    def test_wakeup_does_not_claim_the_job(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
         enqueue(store, run_key())
         advance(HOUR)
         store.take_due_wakeups(9, ALL_STEPS)
@@ -216,7 +216,7 @@ class WakeupContract(WorkerFixtures):
         advance(2 * HOUR)
         assert ("label", "o2") in list(store.take_due_wakeups(9, ALL_STEPS))
 
-    def test_claimed_run_is_not_woken(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
+    def test_claimed_job_is_not_woken(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
         enqueue(store, run_key())
         claim(store, run_key(), holder)
         advance(HOUR)
@@ -226,12 +226,12 @@ class WakeupContract(WorkerFixtures):
 class WorkerLeaseContract(WorkerFixtures):
     """Worker leases and the recovery of orphaned runs."""
 
-    def test_runs_of_a_live_worker_are_not_orphans(self, store: Store, holder: LeaseOwner) -> None:
+    def test_jobs_of_a_live_worker_are_not_orphans(self, store: Store, holder: LeaseOwner) -> None:
         enqueue(store, run_key())
         claim(store, run_key(), holder)
         assert store.requeue_orphans() == 0
 
-    def test_runs_are_requeued_when_the_lease_expires(self, store: Store, advance: Advance, other: LeaseOwner) -> None:
+    def test_jobs_are_requeued_when_the_lease_expires(self, store: Store, advance: Advance, other: LeaseOwner) -> None:
         expired = store.register("slow worker", HOUR)
         enqueue(store, run_key("o1"), run_key("o2"))
         late = claim(store, run_key("o1"), expired)
@@ -246,14 +246,14 @@ class WorkerLeaseContract(WorkerFixtures):
         assert settle(store, reclaimed, "done") == "appended"
         assert settle(store, kept, "done") == "appended"
 
-    def test_carried_run_is_requeued_when_the_lease_expires(self, store: Store, advance: Advance) -> None:
+    def test_carried_job_is_requeued_when_the_lease_expires(self, store: Store, advance: Advance) -> None:
         expired = store.register("slow worker", HOUR)
         store.append([queue_request(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))], holder=expired)
         advance(2 * HOUR)
         assert store.requeue_orphans() == 1
         assert settle(store, Run(run_key(), 1, expired.epoch), "done") == "fenced"
 
-    def test_run_claimed_after_lease_expiry_is_an_orphan(self, store: Store, advance: Advance) -> None:
+    def test_job_claimed_after_lease_expiry_is_an_orphan(self, store: Store, advance: Advance) -> None:
         expired = store.register("slow worker", HOUR)
         advance(2 * HOUR)
         assert store.requeue_orphans() == 0
@@ -261,7 +261,7 @@ class WorkerLeaseContract(WorkerFixtures):
         claim(store, run_key(), expired)
         assert store.requeue_orphans() == 1
 
-    def test_worker_wrongly_presumed_dead_releases_its_runs_without_a_crash_count(
+    def test_worker_wrongly_presumed_dead_releases_its_jobs_without_a_crash_count(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:
         frozen = store.register("frozen worker", HOUR)
@@ -303,7 +303,7 @@ class WorkerLeaseContract(WorkerFixtures):
         assert holder.id != other.id
         assert holder.epoch != other.epoch
 
-    def test_release_requeues_the_workers_runs(self, store: Store, holder: LeaseOwner, other: LeaseOwner) -> None:
+    def test_release_requeues_the_workers_jobs(self, store: Store, holder: LeaseOwner, other: LeaseOwner) -> None:
         enqueue(store, run_key("o1"), run_key("o2"), run_key("o3"))
         own_run, other_run = claim(store, run_key("o1"), holder), claim(store, run_key("o2"), other)
         store.append(
@@ -321,7 +321,7 @@ class WorkerLeaseContract(WorkerFixtures):
         assert not store.renew(holder, HOUR)
         assert store.release(holder) == 0
 
-    def test_runs_that_the_worker_does_not_track_are_released(
+    def test_jobs_that_the_worker_does_not_track_are_released(
         self, store: Store, holder: LeaseOwner, other: LeaseOwner
     ) -> None:
         enqueue(store, run_key("o1"), run_key("o2"), run_key("o3"))
@@ -335,7 +335,7 @@ class WorkerLeaseContract(WorkerFixtures):
         assert [state(store, run.key) for run in (tracked, untracked, other_run)] == ["running", "ready", "running"]
         assert claim(store, untracked.key, other).attempts == 1, "the run was never started"
 
-    def test_long_expired_leases_without_runs_are_deleted(
+    def test_long_expired_leases_without_jobs_are_deleted(
         self, store: Store, advance: Advance, other: LeaseOwner
     ) -> None:
         idle, busy = store.register("idle", HOUR), store.register("busy", HOUR)

@@ -2,10 +2,10 @@
 
 Subclasses provide these fixtures:
 
-    table    the store under test
-    advance  moves the store's clock forward
-    write    runs a fenced transaction, optionally calling a function inside it
-    vanish   simulates a crash of the owner; its leases end at once with liveness locks, otherwise on expiry
+    table        the store under test
+    advance      moves the store's clock forward
+    write        runs a fenced transaction, optionally calling a function inside it
+    crash_owner  simulates a crash of the owner; its leases end at once with liveness locks, otherwise on expiry
 
 A store whose clock has one-second resolution may be off by two seconds.
 """
@@ -40,7 +40,7 @@ class CrashOwner(Protocol):
 
 
 @pytest.fixture
-def vanish(table: LeaseStore) -> CrashOwner:
+def crash_owner(table: LeaseStore) -> CrashOwner:
     return table.abandon
 
 
@@ -84,10 +84,10 @@ class AcquisitionContract:
         acquire(table, table.register("third", TTL))
 
     def test_lease_of_a_crashed_owner_can_be_acquired(
-        self, table: LeaseStore, vanish: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
+        self, table: LeaseStore, crash_owner: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
     ) -> None:
         acquire(table, holder)
-        vanish(holder)
+        crash_owner(holder)
         await_that(lambda: table.acquire("thing", rival, TTL))
 
     def test_external_lease_is_held_until_expiry_after_a_crash(
@@ -216,10 +216,10 @@ class FencingContract:
             write(grant)
 
     def test_previous_owner_is_fenced_after_a_takeover(
-        self, table: LeaseStore, write: FencedWrite, vanish: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
+        self, table: LeaseStore, write: FencedWrite, crash_owner: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
     ) -> None:
         stale = acquire(table, holder)
-        vanish(holder)
+        crash_owner(holder)
         await_that(lambda: table.acquire("thing", rival, TTL))
         with pytest.raises(LeaseLost) as lost:
             write(stale)

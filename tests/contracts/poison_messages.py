@@ -47,14 +47,14 @@ def consume_until_killed(settings: BrokerSettings, queue: str, log_file: Path) -
 
 
 class PoisonMessageContract:
-    """Subclasses provide the fixtures `broker` and `hasten`, which makes unacknowledged messages visible again."""
+    """Subclasses provide the fixtures `broker` and `redeliver_now`, which redelivers unacknowledged messages."""
 
     @pytest.fixture
     def queue(self) -> str:
         return f"ow_test_{random.randrange(10**9)}"
 
     def test_poison_message_is_rejected_without_losing_other_messages(
-        self, broker: Broker, queue: str, hasten: Callable[[str], None], tmp_path: Path
+        self, broker: Broker, queue: str, redeliver_now: Callable[[str], None], tmp_path: Path
     ) -> None:
         settings, log_file = replace(broker.settings, give_up_after=MAX_DELIVERIES), tmp_path / "log"
         bodies = [b"%d" % number for number in range(VALID_MESSAGES)]
@@ -68,7 +68,7 @@ class PoisonMessageContract:
             process.start()
             process.join(60)
             exits.append(process.exitcode)
-            hasten(queue)
+            redeliver_now(queue)
         assert exits == [CRASH_EXIT_CODE] * MAX_DELIVERIES + [0]
         remaining = Inbox()
         with consuming(broker, queue, remaining.accept, remaining.reject), broker.publisher() as publisher:
@@ -80,7 +80,7 @@ class PoisonMessageContract:
         assert handled == {*bodies, b"last"}
 
     def test_repeatedly_redelivered_messages_are_handled_one_at_a_time(
-        self, broker: Broker, queue: str, hasten: Callable[[str], None]
+        self, broker: Broker, queue: str, redeliver_now: Callable[[str], None]
     ) -> None:
         with broker.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"%d" % number) for number in range(5)])
@@ -88,7 +88,7 @@ class PoisonMessageContract:
             inbox = Inbox(settling=False)
             with consuming(broker, queue, inbox.accept, inbox.reject):
                 assert inbox.wait_for(5)
-            hasten(queue)
+            redeliver_now(queue)
         redelivered = Inbox(settling=False)
         with consuming(broker, queue, redelivered.accept, redelivered.reject), broker.publisher() as publisher:
             assert redelivered.wait_for(1)

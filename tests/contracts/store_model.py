@@ -165,7 +165,7 @@ class StoreModel:
             assert run.epoch not in epochs
             self.rows[run.key] = replace(row, state="running", attempts=run.attempts, holder=holder.id, epoch=run.epoch)
 
-    def woken(self, keys: Iterable[RunKey]) -> None:
+    def record_wakeups(self, keys: Iterable[RunKey]) -> None:
         for key in keys:
             self.rows[key] = replace(self.rows[key], earliest_wake=self.now, latest_wake=self.now + WAKEUP_DELAY)
 

@@ -170,10 +170,10 @@ class StoreMachine(RuleBasedStateMachine):
     @rule()
     def wake(self) -> None:
         required, allowed = self.model.overdue(STEPS)
-        woken = set(self.store.take_due_wakeups(NO_LIMIT, STEPS))
-        assert {(key.step, key.order_id) for key in required} <= woken
-        assert woken <= {(key.step, key.order_id) for key in allowed}
-        self.model.woken(key for key in allowed if (key.step, key.order_id) in woken)
+        wakeups = set(self.store.take_due_wakeups(NO_LIMIT, STEPS))
+        assert {(key.step, key.order_id) for key in required} <= wakeups
+        assert wakeups <= {(key.step, key.order_id) for key in allowed}
+        self.model.record_wakeups(key for key in allowed if (key.step, key.order_id) in wakeups)
 
     @rule()
     def let_an_hour_pass(self) -> None:

@@ -1,4 +1,4 @@
-"""The alert rules and the Grafana dashboard's queries."""
+"""Load the Prometheus alert rules and the Grafana dashboard's queries for tests."""
 
 import json
 from pathlib import Path

@@ -1,6 +1,6 @@
 """Test how benchmark results are aggregated and written to the benchmarks page."""
 
-from benchmarks.figures import PAGE, Figure, rows, text, update_page
+from benchmarks.result_tables import PAGE, Figure, rows, text, update_page
 
 
 def test_update_replaces_only_the_results_table() -> None:

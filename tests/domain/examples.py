@@ -15,13 +15,13 @@ POT = OrderLine(number=2, sku="pot", quantity=1, amount=3000)
 OSLO = Address(name="Ada", street="Street 1", city="Oslo", country="NO")
 
 
-def ada(note: str = "") -> Sealed:
+def example_personal_data(note: str = "") -> Sealed:
     """Return the example customer's personal data, unencrypted."""
     person = Person(customer_id="c1", ship_to=OSLO, note=note)
     return Sealed(owner="", text=json.encode(person).decode())
 
 
-ADA = ada()
+ADA = example_personal_data()
 
 
 def eur(amount: int) -> Money:
@@ -41,7 +41,7 @@ def an_order(
     return orders.OrderPlaced(
         order_id=order_id,
         customer="c1",
-        person=ada(note),
+        person=example_personal_data(note),
         country="NO",
         lines=lines,
         shipping=eur(shipping),

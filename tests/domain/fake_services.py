@@ -1,4 +1,4 @@
-"""Scripted and random responses for the process tests, with a log of the requests by key.
+"""Fake external services for the order workflow tests. They log requests and give scripted or random responses.
 
 Payments go to the embedded simulator. The other services return canned responses, in any order that a test asks for.
 """

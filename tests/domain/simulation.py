@@ -1,6 +1,6 @@
 """An in-memory order pipeline for domain tests, advanced one decision at a time.
 
-Like a worker, it begins a scheduled run, appends its events, calls the fake service and appends the result. A test can
+Like a worker, it begins a scheduled job, appends its events, calls the fake service and appends the result. A test can
 kill the worker or issue commands between any two of these. Every appended event is checked against the invariants.
 """
 
@@ -22,7 +22,7 @@ from orderwright.domain.process.steps.context import on_payment
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import Units
-from tests.domain.examples import ada
+from tests.domain.examples import example_personal_data
 from tests.domain.fake_services import WITHOUT_INTENT, FakeServices
 from tests.domain.invariants import check_change, check_order, check_stock
 
@@ -278,7 +278,11 @@ class Pipeline:
         """Change the shipping address."""
         view = self.views[order_id]
         change = orders.ChangeShippingAddress(
-            person=ada(country), country=country, by="ann", at=self.now, handed_over=view.handed_over()
+            person=example_personal_data(country),
+            country=country,
+            by="ann",
+            at=self.now,
+            handed_over=view.handed_over(),
         )
         self.command(order_id, change)
 

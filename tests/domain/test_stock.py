@@ -12,7 +12,7 @@ from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
 from tests.domain.examples import NOON
 from tests.domain.invariants import check_ledger
-from tests.spec import Spec
+from tests.given_when_then import Spec
 
 STOCK = Spec(Decider(initial=stocks.Stock(), decide=stocks.decide, evolve=stocks.evolve))
 RECEIVED_TEN = stocks.StockReceived(quantity=10, delivery="d1", at=NOON)

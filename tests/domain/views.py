@@ -16,7 +16,7 @@ NEXT_WEEK = NOON + timedelta(days=7)
 APPROVED = orders.RiskAssessed(decision="approve", score=1, reasons=(), at=NOON)
 
 
-def having(*events: processes.OrderStreamEvent, view: OrderView | None = None) -> OrderView:
+def view_after(*events: processes.OrderStreamEvent, view: OrderView | None = None) -> OrderView:
     """Apply order, payment and process events to `view`, or to an empty view."""
     current = view or OrderView(order_id="o1")
     for event in events:
@@ -41,14 +41,14 @@ def authorized(amount: Money | None = None, placed: orders.OrderPlaced | None = 
     money = amount or placed.total
     started = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=money, at=NOON)
     done = payments.Authorized(key="o1:auth:1", reference="r1", amount=money, expires_at=NEXT_WEEK, at=NOON)
-    return having(placed, APPROVED, started, done)
+    return view_after(placed, APPROVED, started, done)
 
 
 def planned(
     view: OrderView, *assignments: orders.Assignment, backorders: tuple[orders.Backorder, ...] = ()
 ) -> OrderView:
     """Apply a fulfillment plan and create its parcels."""
-    view = having(orders.FulfillmentPlanned(assignments=assignments, backorders=backorders, at=NOON), view=view)
+    view = view_after(orders.FulfillmentPlanned(assignments=assignments, backorders=backorders, at=NOON), view=view)
     for assignment in assignments:
         created = fulfillments.FulfillmentCreated(
             fulfillment_id=assignment.fulfillment_id,
@@ -86,7 +86,7 @@ def handed_over(view: OrderView, number: int = 1) -> OrderView:
 def captured(view: OrderView, amount: int, number: int = 1) -> OrderView:
     """Capture the payment for the parcel."""
     key, parcel_id = f"o1+{number}:capture:1", f"o1+{number}"
-    return having(
+    return view_after(
         payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=parcel_id, amount=eur(amount), at=NOON),
         payments.Captured(key=key, fulfillment_id=parcel_id, reference="c1", amount=eur(amount), at=NOON),
         view=view,

@@ -84,7 +84,7 @@ def run(directory: Path, options: argparse.Namespace) -> bool:
         )
         if options.markdown:
             options.markdown.write_text(markdown(results), encoding="utf-8")
-        settings_ok, report = drill.changes.judge()
+        settings_ok, report = drill.changes.verify()
         print_line(report)
         return check_invariants(environment, options.orders) and settings_ok
 

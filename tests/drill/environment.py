@@ -1,4 +1,4 @@
-"""The drill's deployment: PostgreSQL, RabbitMQ and etcd clusters and redundant roles, as local processes."""
+"""The drill's deployment: PostgreSQL, RabbitMQ and etcd clusters and redundant Orderwright processes, all local."""
 
 import re
 from collections.abc import Callable, Iterator

@@ -1,4 +1,4 @@
-"""Drill targets for a PostgreSQL primary and its replica."""
+"""Inject faults into the PostgreSQL primary and its replica during the cluster failure drill."""
 
 from collections.abc import Callable
 

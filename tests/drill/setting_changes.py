@@ -32,7 +32,7 @@ class SettingChanges:
         rows = [json.loads(line) for line in output.splitlines() if line.startswith('{"version"')]
         return Counter(row["why"] for row in rows)
 
-    def judge(self) -> tuple[bool, str]:
+    def verify(self) -> tuple[bool, str]:
         """Return (passed, summary). The check passes if no change was lost or duplicated."""
         acknowledged, recorded = self.acknowledged(), self.recorded()
         lost = acknowledged - recorded.keys()

@@ -1,7 +1,7 @@
 """A one-minute version of `make drill`, without RabbitMQ, whose cluster is slow to start.
 
-It checks that all roles work with three etcd members and two database servers, and that no order is lost when the etcd
-leader, a worker or the primary fails.
+It checks that all Orderwright processes work with three etcd members and two database servers, and that no order is
+lost when the etcd leader, a worker or the primary fails.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""An interrupted bulk retry reports its progress and prints a command that resumes it."""
+"""An interrupted bulk retry of dead letters reports its progress and prints a command that resumes it."""
 
 import re
 import shlex

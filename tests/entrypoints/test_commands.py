@@ -55,9 +55,13 @@ def prepare(shop, stage, *order_ids):
     shop.place(*order_ids)
     shop.worker()
     if stage == "closed":
-        drive(shop, lambda: shop.closed(*order_ids) and shop.is_idle(), woken=True)
+        drive(shop, lambda: shop.closed(*order_ids) and shop.is_idle(), wake_ready_jobs=True)
     elif stage in {"picking", "shipped"}:
-        drive(shop, lambda: all("PickAccepted" in shop.event_types(order_id) for order_id in order_ids), woken=True)
+        drive(
+            shop,
+            lambda: all("PickAccepted" in shop.event_types(order_id) for order_id in order_ids),
+            wake_ready_jobs=True,
+        )
     if command := {"held": c.HoldOrder, "shipped": c.ShipParcel}.get(stage):
         for order_id in order_ids:
             shop.handler.execute(command(order_id), actor="test")

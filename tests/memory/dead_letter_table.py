@@ -1,4 +1,4 @@
-"""The in-memory dead letter table, which records failed runs and rejected messages."""
+"""The in-memory dead letter table, which records failed jobs and rejected messages."""
 
 import hashlib
 from collections.abc import Callable, Iterable, Sequence

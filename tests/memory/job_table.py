@@ -27,10 +27,14 @@ class JobTable:
     """Job queue rows by order. The caller must hold the store's lock."""
 
     def __init__(
-        self, changes: UndoLog, clock: Callable[[], datetime], next_epoch: Callable[[], int], letters: DeadLetterTable
+        self,
+        changes: UndoLog,
+        clock: Callable[[], datetime],
+        next_epoch: Callable[[], int],
+        dead_letters: DeadLetterTable,
     ) -> None:
         self._changes = changes
-        self._dead_letters = letters
+        self._dead_letters = dead_letters
         self._clock = clock
         self._next_epoch = next_epoch
         self._orders: dict[str, dict[RunKey, RunRow]] = {}

@@ -11,7 +11,7 @@ from tests.memory.breakers import MemoryBreakers
 
 
 @pytest.fixture
-def board() -> MemoryBreakers:
+def breaker_store() -> MemoryBreakers:
     return MemoryBreakers(lambda: datetime.now(UTC))
 
 
@@ -28,6 +28,6 @@ def test_waiting_uses_the_callback_and_applies_the_limit() -> None:
         assert limit == 5
         return {Step.CAPTURE: 7, Step.NOTIFY: 3}[steps[0]]
 
-    board = MemoryBreakers(lambda: datetime.now(UTC), waiting)
-    assert board.count_waiting([Step.CAPTURE], 5) == 5
-    assert board.count_waiting([Step.NOTIFY], 5) == 3
+    breaker_store = MemoryBreakers(lambda: datetime.now(UTC), waiting)
+    assert breaker_store.count_waiting([Step.CAPTURE], 5) == 5
+    assert breaker_store.count_waiting([Step.NOTIFY], 5) == 3

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.contracts import event_store, job_queue, poison_runs, run_disposition, stock, transactions
+from tests.contracts import event_store, job_queue, job_results, poison_jobs, stock, transactions
 from tests.contracts.store_helpers import Advance
 from tests.memory.clock import Clock
 from tests.memory.store import MemoryStore
@@ -43,7 +43,7 @@ class TestClaiming(job_queue.ClaimingContract):
     pass
 
 
-class TestRunDisposition(run_disposition.RunDispositionContract):
+class TestJobResults(job_results.JobResultContract):
     pass
 
 
@@ -55,11 +55,11 @@ class TestWorkerLeases(job_queue.WorkerLeaseContract):
     pass
 
 
-class TestPoisonRuns(poison_runs.PoisonRunContract):
+class TestPoisonJobs(poison_jobs.PoisonJobContract):
     pass
 
 
-class TestRebuild(poison_runs.RebuildContract):
+class TestRebuild(poison_jobs.RebuildContract):
     pass
 
 

@@ -21,7 +21,7 @@ def store(clock: Clock) -> MemoryStore:
 
 
 @pytest.fixture
-def letters(store: MemoryStore) -> DeadLetterStore:
+def dead_letter_store(store: MemoryStore) -> DeadLetterStore:
     return MemoryDeadLetters(store)
 
 

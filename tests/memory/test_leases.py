@@ -37,7 +37,7 @@ def write(table: MemoryLeases) -> FencedWrite:
     return write
 
 
-holder, rival, vanish = leases.holder, leases.rival, leases.vanish
+holder, rival, crash_owner = leases.holder, leases.rival, leases.crash_owner
 
 
 class TestAcquisition(leases.AcquisitionContract):

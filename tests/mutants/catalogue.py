@@ -262,7 +262,8 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "domain/process/steps/picking.py",
             "        key=idempotency_key(changes, parcel.open_key),\n        fulfillment_id",
-            "        key=idempotency_key(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n        fulfillment_id",
+            "        key=idempotency_key(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n"
+            "        fulfillment_id",
         ),
     ),
     _mutant(

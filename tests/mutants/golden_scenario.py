@@ -1,4 +1,7 @@
-"""Scenario for the checker's golden history: `python -m tests.mutants --run everything --keep DIRECTORY`."""
+"""Record the valid history that the invariant checker's own tests use.
+
+Run `python -m tests.mutants --run everything --keep DIRECTORY`.
+"""
 
 from pathlib import Path
 from typing import Any

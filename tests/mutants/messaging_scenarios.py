@@ -1,4 +1,7 @@
-"""Scenarios with lost, undecodable or unroutable messages. Sweeps are disabled where they would hide a lost wake-up."""
+"""Scenarios with lost, undecodable or unroutable messages.
+
+Polling for jobs is disabled where it would hide a lost message.
+"""
 
 import amqp
 import kombu

@@ -1,4 +1,4 @@
-"""Start, signal and stop processes of a product copy through its fork server."""
+"""Start, signal and stop the processes of the copy of Orderwright that a mutation test runs."""
 
 import json
 import os

@@ -1,1 +1,1 @@
-"""A stateful property test: one order, the fake Stripe, and people who act on both at random."""
+"""Property tests that apply random user actions to one order and to its payment in a fake Stripe account."""

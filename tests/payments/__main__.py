@@ -1,4 +1,4 @@
-"""Search for payment histories that violate a property, or trace one history."""
+"""Search for sequences of payment actions that violate an invariant, or print the trace of one sequence."""
 
 import argparse
 import logging

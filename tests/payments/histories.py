@@ -1,4 +1,4 @@
-"""Generate random histories, and shrink the ones that fail."""
+"""Generate random sequences of order and payment actions, and reduce failing sequences to minimal examples."""
 
 from random import Random
 

@@ -1,4 +1,4 @@
-"""The properties, computed from the fake Stripe's objects and a price list. This module imports no product code.
+"""Check the payment properties against the fake Stripe's objects and a price list. This module imports no product code.
 
 Each assertion message starts with the name of the property.
 """

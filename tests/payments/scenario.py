@@ -1,5 +1,6 @@
-"""Run a history against the real worker, commands, webhook processing and Stripe adapter, in one thread.
+"""Run a sequence of actions in one thread against the real worker, commands, webhook processing and Stripe adapter.
 
+The sequence is called a history.
 A history is text: `manual saved: submit; capture 1000; ship`. The words before the colon are options (see `OPTIONS` in
 histories.py). Each action names a method of `Scenario`, and does nothing if Stripe or the product rejects it.
 """
@@ -62,7 +63,7 @@ class Scenario:
         shop.handler = replace(shop.handler, policy=shop.policy)
         self.worker = shop.worker(lease=timedelta(days=9999), retry=RetryPolicy(attempts=99, base_s=1, cap_s=1))
         self.inbox, self.reader = Inbox(self.store), self.account.gateway(bindings=self.bindings)
-        self.processor = InboxProcessor(self.inbox, self.reader.find_order, shop.handler, shop.announce)
+        self.processor = InboxProcessor(self.inbox, self.reader.find_order, shop.handler, shop.send_wakeups)
 
         quantities = {"cup": 3, "pot": 1} | ({"ebook": 1} if "digital" in options else {})
         self.lines = [
@@ -216,7 +217,7 @@ class Scenario:
             self._run_worker()
 
     def finish(self):
-        """Let the order finish unaided and check it. Then cancel the rest, decide the disputes and check the balance."""
+        """Let the order finish unaided and check it. Cancel the rest, decide the disputes and check the balance."""
         for action in ("submit", "stock cup", "stock pot"):
             self.step(action)
         self._quiesce(2, 120, 11 * DAY, 4 * DAY)

@@ -1,4 +1,4 @@
-"""In-memory versions of the webhook inbox and the payment bindings, for one order."""
+"""In-memory fakes of the tables that store incoming webhooks and link payments to orders, for one order."""
 
 from datetime import timedelta
 

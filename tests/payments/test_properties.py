@@ -1,4 +1,4 @@
-"""The payment properties hold in random histories, and the same histories expose seeded bugs."""
+"""Test that the payment invariants hold for random action sequences, and that the sequences detect injected bugs."""
 
 import pytest
 from msgspec.structs import replace

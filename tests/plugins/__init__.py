@@ -1,1 +1,1 @@
-"""The pytest plugins of this suite: tiers, seeds and retries."""
+"""Pytest plugins that categorize tests, set random seeds and list the failed tests that may be retried."""

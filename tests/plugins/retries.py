@@ -1,4 +1,4 @@
-"""`--retry-list=FILE` lists the failed tests, but only if the environment explains every failure of the run."""
+"""Pytest plugin: `--retry-list=FILE` lists failed tests for a rerun, if an overloaded machine explains all failures."""
 
 import re
 from collections.abc import Generator
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.failures import is_environmental
+from tests.retryable_failures import is_environmental
 
 MAX_RETRIED_TESTS = 3
 

@@ -1,4 +1,7 @@
-"""One seed for the test order, the `random` module, Hypothesis and the simulation. It is fixed by default."""
+"""Set one random seed for the test order, the `random` module, Hypothesis and the simulation.
+
+It is fixed by default.
+"""
 
 import os
 import secrets

@@ -1,4 +1,4 @@
-"""The plugins, each in a real pytest run."""
+"""Test this suite's pytest plugins by running pytest with each of them."""
 
 import os
 import subprocess

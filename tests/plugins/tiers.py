@@ -1,4 +1,4 @@
-"""Marks each test by what it needs, and keeps unit tests away from PostgreSQL."""
+"""Pytest plugin that marks each test by the servers it needs, and prevents unit tests from using PostgreSQL."""
 
 from collections.abc import Generator
 from typing import NoReturn

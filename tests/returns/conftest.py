@@ -1,4 +1,4 @@
-"""Shops with an order at different stages."""
+"""Fixtures for the returns tests: in-memory pipelines with an order at different stages."""
 
 from contextlib import closing
 

@@ -1,4 +1,4 @@
-"""Random histories of an order and its replacements. Many of the commands are invalid and must be refused."""
+"""Generate random commands for an order and its replacement orders. Many are invalid and must be refused."""
 
 from contextlib import closing, suppress
 from random import Random

@@ -1,4 +1,4 @@
-"""The returns invariants hold in random histories, and the same histories expose seeded bugs."""
+"""Test that the returns invariants hold for random command sequences, and that the sequences detect injected bugs."""
 
 from collections import Counter
 

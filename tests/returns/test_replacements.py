@@ -1,4 +1,4 @@
-"""Exchanges and reshipments, and what can happen to their linked orders."""
+"""Test exchanges and reshipments, and the replacement orders that they create."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""A return from its request to its refund."""
+"""Test a customer return from the request to the refund."""
 
 from contextlib import closing
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""Backup and restore (P7, F38): a backup taken under load is consistent, and newer broker messages are harmless."""
+"""Test backup and restore: a backup taken under load is consistent, and newer broker messages are harmless."""
 
 import os
 import re

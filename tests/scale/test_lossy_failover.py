@@ -1,4 +1,4 @@
-"""Failover to a replica that lacks the latest commits (F37).
+"""Failover to a replica that lacks the latest commits.
 
 Acknowledged orders in those commits are lost. The checker reports them, and `orderwright reconcile` lists their
 payments as unknown. The gateway keeps its idempotency keys and repeated work uses the same keys, so no customer is

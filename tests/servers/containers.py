@@ -14,7 +14,7 @@ from typing import Any
 import amqp
 
 from orderwright.infrastructure.embedded.server import NOT_DURABLE
-from tests.failures import ServerStartError
+from tests.retryable_failures import ServerStartError
 from tests.servers.ports import reserve_port
 from tests.servers.postgres import PostgresServer
 from tests.servers.rabbitmq import START_TIMEOUT_S

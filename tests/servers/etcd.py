@@ -9,8 +9,8 @@
     cluster.wipe()                    # delete all data, keep the addresses
     cluster.snapshot(file); cluster.restore(file)
 
-Peer traffic goes through `tests.faults.links`; clients connect directly. Data is stored in /dev/shm if there is space,
-which survives a killed process and avoids disk contention between tests.
+Peer traffic goes through `tests.faults.network_partitions`; clients connect directly. Data is stored in /dev/shm
+if there is space, which survives a killed process and avoids disk contention between tests.
 """
 
 import json
@@ -27,9 +27,9 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
-from tests.failures import ServerStartError
 from tests.faults import signals
-from tests.faults.links import Links
+from tests.faults.network_partitions import Links
+from tests.retryable_failures import ServerStartError
 from tests.servers.certificates import Certificates
 from tests.servers.ports import reserve_port
 from tests.waiting import comes_true

@@ -13,7 +13,7 @@ from pathlib import Path
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright.infrastructure.embedded.os_account import choose_account
-from tests.failures import ServerStartError
+from tests.retryable_failures import ServerStartError
 from tests.servers.ports import reserve_port
 from tests.waiting import comes_true
 

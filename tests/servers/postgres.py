@@ -115,7 +115,7 @@ def _use_cheap_password_hash(dsn: str) -> None:
 
 @contextmanager
 def memory_directory(fallback: Path) -> Iterator[Path]:
-    """Yield a directory on a RAM disk, where databases are copied faster, or `fallback` if there is too little space."""
+    """Yield a RAM disk directory, where databases are copied faster, or `fallback` if the RAM disk is too full."""
     if not os.access(RAM_DISK, os.W_OK) or shutil.disk_usage(RAM_DISK).free < MIN_RAM_DISK_BYTES:
         yield fallback
         return

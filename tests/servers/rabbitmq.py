@@ -18,8 +18,8 @@ from typing import Any
 import amqp
 import pytest
 
-from tests.failures import ServerStartError
 from tests.faults import signals
+from tests.retryable_failures import ServerStartError
 from tests.servers.certificates import Certificates
 from tests.servers.ports import reserve_port
 from tests.waiting import comes_true

@@ -21,8 +21,8 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
-from tests.failures import ServerStartError
 from tests.faults import signals
+from tests.retryable_failures import ServerStartError
 from tests.servers.certificates import Certificates
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 from tests.waiting import comes_true

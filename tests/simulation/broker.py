@@ -1,4 +1,4 @@
-"""Simulated message broker that can lose, duplicate, delay or purge wake-up messages.
+"""Simulated message broker that can lose, duplicate, delay or purge the messages that notify workers of jobs.
 
 Production code encodes and decodes the messages. A message is redelivered if its consumer dies before acknowledging it.
 """

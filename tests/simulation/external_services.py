@@ -1,4 +1,4 @@
-"""The embedded simulator on simulated time, behind an unreliable network.
+"""Run the fake external services in simulated time, behind an unreliable network.
 
 A request may arrive long after its sender timed out, and a response after the worker has died.
 """

@@ -1,6 +1,6 @@
 """Simulated operators who retry or manually resolve dead letters with the production tools.
 
-Before resolving an unknown outcome, an operator checks the provider's records, as if contacting its support.
+Before resolving an unknown outcome, an operator checks the external service's records, as if contacting its support.
 """
 
 from collections.abc import Sequence

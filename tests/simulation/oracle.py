@@ -1,6 +1,6 @@
 """Test oracle that checks invariants after every commit, independently of the production logic.
 
-It checks that versions and positions have no gaps, events follow `order_model`, fencing tokens are respected, runs are
+It checks that versions and positions have no gaps, events follow `order_model`, fencing tokens are respected, jobs are
 dead-lettered only with cause, and stock allocations match their parcels. See `final_checks` for the final state.
 """
 

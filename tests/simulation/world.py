@@ -128,15 +128,15 @@ class World:
                 raise Killed
 
     def ignore_broker_errors(
-        self, announce: Callable[[Iterable[tuple[str, str]]], None]
+        self, send_wakeups: Callable[[Iterable[tuple[str, str]]], None]
     ) -> Callable[[Iterable[Any]], None]:
-        def announce_if_possible(pairs: Iterable[tuple[str, str]]) -> None:
+        def send_wakeups_if_possible(pairs: Iterable[tuple[str, str]]) -> None:
             try:
-                announce(pairs)
+                send_wakeups(pairs)
             except BrokerUnavailable:
                 self.trace.note("users", "wake-ups not sent")
 
-        return announce_if_possible
+        return send_wakeups_if_possible
 
     def _trace_entry(self, owner: str, description: str) -> None:
         if description:

@@ -1,4 +1,4 @@
-"""Outcomes that tests inject into the embedded simulator, beyond the settings of its `Behaviour`."""
+"""Inject outcomes into the fake external services that the simulator's settings cannot produce."""
 
 from dataclasses import replace
 from typing import NoReturn

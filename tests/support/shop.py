@@ -90,10 +90,10 @@ class Shop(Generic[S, W]):
         self.policy = Policy()
         self.workers: list[StepWorker] = []
         self.settled: list[str] = []
-        self.relay = Relay(self.store, self.announce, lambda _step: None)
-        self.handler = CommandHandler(store=self.store, send_wakeups=self.announce, policy=self.policy)
+        self.relay = Relay(self.store, self.send_wakeups, lambda _step: None)
+        self.handler = CommandHandler(store=self.store, send_wakeups=self.send_wakeups, policy=self.policy)
 
-    def announce(self, pairs: Iterable[tuple[str, str]]) -> None:
+    def send_wakeups(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Send wake-ups for the (step, order ID) pairs to every worker."""
         orders = [order_id for _, order_id in pairs]
         if orders:
@@ -109,8 +109,8 @@ class Shop(Generic[S, W]):
         store: Any = None,
         breakers: Breakers | None = None,
         grants: Grants | None = None,
-        frames: WakeUpSource | None = None,
-        pulse: HeartbeatPort | None = None,
+        wakeups: WakeUpSource | None = None,
+        heartbeat: HeartbeatPort | None = None,
         **settings: Any,
     ) -> StepWorker:
         values: dict[str, Any] = {
@@ -124,12 +124,12 @@ class Shop(Generic[S, W]):
         worker = StepWorker(
             store or self.store,
             self.world,
-            self.announce,
+            self.send_wakeups,
             worker_settings,
             breakers=breakers,
             grants=grants,
-            wakeups=frames,
-            heartbeat=pulse,
+            wakeups=wakeups,
+            heartbeat=heartbeat,
         )
         self.workers.append(worker)
         return worker
@@ -215,13 +215,13 @@ def step_once(worker: StepWorker) -> None:
         worker.loop.run_once(timeout_s=0.0)
 
 
-def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker, woken: bool = False) -> None:
+def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker, wake_ready_jobs: bool = False) -> None:
     """Step the relay and the workers until the condition holds.
 
-    With `woken`, first send wake-ups for all ready runs. Otherwise the relay sends them after a few seconds.
+    With `wake_ready_jobs`, first send wake-ups for all ready jobs. Otherwise the relay sends them after a few seconds.
     """
-    if woken and not shop.store.faults.down:
-        shop.announce([(run.key.step, run.key.order_id) for run in shop.store.runs() if run.state == "ready"])
+    if wake_ready_jobs and not shop.store.faults.down:
+        shop.send_wakeups([(run.key.step, run.key.order_id) for run in shop.store.runs() if run.state == "ready"])
     should_continue = loop_until(until)
     while should_continue():
         if not shop.store.faults.down:

@@ -1,4 +1,4 @@
-"""The CLI's JSON keys come from field names, so an internal rename can break users' scripts."""
+"""Test that the keys of the CLI's JSON output stay the same between releases, because users' scripts rely on them."""
 
 import pytest
 

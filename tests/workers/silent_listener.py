@@ -1,4 +1,4 @@
-"""Fake append listener that appears connected but drops every notification."""
+"""Fake listener for new events that appears connected but drops every notification."""
 
 from collections.abc import Callable
 

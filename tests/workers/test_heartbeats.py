@@ -1,4 +1,4 @@
-"""Tests of the liveness and readiness heartbeats of each worker role, including during outages."""
+"""Tests of the liveness and readiness heartbeats of each type of background process, including during outages."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -77,13 +77,13 @@ def running(make: Callable[[HeartbeatPort], Role]) -> Iterator[RecordingHeartbea
 
 
 def test_worker_is_ready_while_lease_is_valid(shop: Shop[Any, Any]) -> None:
-    with running(lambda heartbeat: shop.worker(pulse=heartbeat)) as recorded:
+    with running(lambda heartbeat: shop.worker(heartbeat=heartbeat)) as recorded:
         await_that(lambda: recorded.last() is True)
     assert recorded.last() is False
 
 
 def test_worker_without_database_is_alive_but_not_ready(shop: Shop[Any, Any]) -> None:
-    with running(lambda heartbeat: shop.worker(store=UnavailableStore(), pulse=heartbeat)) as recorded:
+    with running(lambda heartbeat: shop.worker(store=UnavailableStore(), heartbeat=heartbeat)) as recorded:
         await_that(lambda: len(recorded.beats) >= 2)
     assert not any(reached for reached, _ in recorded.beats)
 

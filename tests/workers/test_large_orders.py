@@ -38,7 +38,7 @@ def cpu_seconds(shop: PostgresShop, order_id: str, lines: int) -> float:
     ]
     order = encode_order(document(order_id=order_id, lines=parts, shipping=0, total=100 * lines))
     began = process_time()
-    intake = Intake(shop.store, shop.announce, shop.policy, key_store=shop.world.key_store)
+    intake = Intake(shop.store, shop.send_wakeups, shop.policy, key_store=shop.world.key_store)
     assert intake.accept([parse_order(order)]) == [Accepted(order_id=order_id)]
     drive(shop, lambda: shop.closed(order_id))
     return process_time() - began

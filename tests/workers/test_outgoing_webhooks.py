@@ -127,7 +127,7 @@ def test_events_of_replacement_orders_name_the_order_that_the_shop_submitted(sho
         commands.ResolveParcel("#7-R1", problem="damaged", resolution="replace"),
         commands.ResolveParcel("#7-R1-R1", problem="damaged", resolution="refund", fee=50),
     ):
-        drive(shop, lambda order_id=command.order_id: shop.closed(encode_id(order_id)), worker, woken=True)
+        drive(shop, lambda order_id=command.order_id: shop.closed(encode_id(order_id)), worker, wake_ready_jobs=True)
         shop.handler.execute(command, actor="test")
     webhooks.send()
     assert receiver.types("#7")[2:] == ["return.requested", "return.approved", "return.received", "return.settled"]
@@ -261,12 +261,12 @@ def test_status_410_disables_the_endpoint_until_an_operator_enables_it(shop, web
 
 
 def test_dead_letter_can_be_retried_but_not_edited(webhooks, dead_lettered):
-    letters = webhooks.runtime.dead_letter_manager()
-    assert "outgoing webhook" in letters.advice(letters.get(1))
-    assert letters.dry_run([1])[0].would_run
+    manager = webhooks.runtime.dead_letter_manager()
+    assert "outgoing webhook" in manager.advice(manager.get(1))
+    assert manager.dry_run([1])[0].would_run
     with pytest.raises(CommandRefused, match="cannot be edited"):
-        letters.edit(1, b"{}", OPERATOR)
-    assert letters.retry([1], OPERATOR)[0].done
+        manager.edit(1, b"{}", OPERATOR)
+    assert manager.retry([1], OPERATOR)[0].done
     webhooks.send()
     assert dead_lettered.types("A") == ["order.accepted"]
 

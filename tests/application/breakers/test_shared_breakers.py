@@ -163,7 +163,7 @@ def test_only_the_opening_process_restores_attempts(fleet: Fleet) -> None:
     assert len(fleet.restored) == 1
 
 
-def test_half_open_admits_only_runs_with_permits(fleet: Fleet) -> None:
+def test_half_open_admits_only_jobs_with_permits(fleet: Fleet) -> None:
     breakers = fleet.process()
     open_breaker(fleet, breakers)
     assert half_open(fleet, breakers) == LIMITS.permits

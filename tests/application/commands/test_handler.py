@@ -1,4 +1,4 @@
-"""Commands that run while workers change the same orders."""
+"""Test operator commands that run while workers change the same orders."""
 
 from functools import partial
 
@@ -104,7 +104,7 @@ def test_received_stock_wakes_backorders_oldest_first(shop: PostgresShop) -> Non
     shop.worker()
     for order_id in ("o1", "o2", "o3"):
         shop.place(order_id)
-        shop.announce([("risk", order_id)])
+        shop.send_wakeups([("risk", order_id)])
         drive(shop, partial(is_waiting, shop, order_id))
     shop.receive("pot")
     drive(shop, lambda: shop.view("o3").order.plans > 1)
@@ -122,9 +122,9 @@ def test_stock_released_by_a_cancellation_goes_to_backorders(shop: PostgresShop)
     shop.worker()
     shop.place("o1", "o2")
     shop.world.after_call[outside.BuyLabel] = lambda: command(shop, HOLD, "h")
-    shop.announce([("risk", "o1")])
+    shop.send_wakeups([("risk", "o1")])
     drive(shop, lambda: "HoldPlaced" in shop.event_types("o1") and "LabelPurchased" in shop.event_types("o1"))
-    shop.announce([("risk", "o2")])
+    shop.send_wakeups([("risk", "o2")])
     drive(shop, lambda: bool(shop.view("o2").order.backorders))
     command(shop, CANCEL)
     drive(shop, lambda: shop.closed("o1", "o2"))
@@ -135,16 +135,22 @@ def test_filling_a_backorder_does_not_wake_later_backorders_again(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The delivery woke them all; more wake-ups would grow with the square of the queue."""
-    orders, woken, announce = [f"o{number:02}" for number in range(30)], list[tuple[str, str]](), shop.announce
-    monkeypatch.setattr(shop, "announce", lambda pairs: announce(woken.extend(pairs) or woken[-len(pairs) :]))
+    orders, wakeups, send_wakeups = (
+        [f"o{number:02}" for number in range(30)],
+        list[tuple[str, str]](),
+        shop.send_wakeups,
+    )
+    monkeypatch.setattr(
+        shop, "send_wakeups", lambda pairs: send_wakeups(wakeups.extend(pairs) or wakeups[-len(pairs) :])
+    )
     shop.receive("pot")
     shop.worker()
     shop.place(*orders)
-    announce([("risk", order_id) for order_id in orders])
+    send_wakeups([("risk", order_id) for order_id in orders])
     drive(shop, lambda: shop.stock().backordered == 3 * len(orders))
     shop.receive("cup", 3 * len(orders))
     drive(shop, lambda: shop.closed(*orders))
-    assert [order_id for step, order_id in woken if step == "allocate"] == []
+    assert [order_id for step, order_id in wakeups if step == "allocate"] == []
 
 
 def test_repeated_delivery_with_a_different_quantity_is_rejected(shop: PostgresShop) -> None:

@@ -65,6 +65,6 @@ def test_stacked_cancellations_keep_their_own_keys_and_add_up_to_the_total(shop)
     reduced = [shop.handler.execute(command, actor="ada", key=key).effect.reduced for key, command in commands.items()]
     assert reduced == [eur(334), eur(333), eur(3832)]
     shop.worker()
-    drive(shop, lambda: shop.closed("o1"), woken=True)
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     assert [outcome(shop, command, key) for key, command in commands.items()] == ["duplicate"] * 3
     assert outcome(shop, CancelOrder("o1"), "d") == "no_change"

@@ -24,7 +24,7 @@ def test_note_can_be_decrypted_only_with_the_customer_key(shop: PostgresShop, da
     unit = new_order_request("o1", shop.store)
     [(stream, placed)] = unit.events
     shop.store.append([replace(unit, events=[(stream, replace(placed, customer=key.owner, person=person))])])
-    handler = CommandHandler(store=shop.store, send_wakeups=shop.announce, policy=shop.policy, key_store=safe)
+    handler = CommandHandler(store=shop.store, send_wakeups=shop.send_wakeups, policy=shop.policy, key_store=safe)
     handler.execute(HoldOrder("o1", reason=HoldReason.HIGH_RISK_OF_FRAUD), actor="ann")
     assert handler.execute(command("o1", note=WORDS), actor="ann").events
     noted = shop.store.read({order_stream("o1"): 0})[-1].event.note

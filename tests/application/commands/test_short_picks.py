@@ -1,4 +1,4 @@
-"""A short pick states its write-off, and repeating the report writes off nothing more."""
+"""Test that reporting units missing from the shelf (a short pick) writes off their stock only once."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def three_cups_to_pick(shop):
     shop.receive("cup", 81)
     shop.place_lines("o1", CUPS)
     shop.worker(policy=Policy(sender="person"))
-    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
 
 
 def report(shop, quantity=1, key="", **options):

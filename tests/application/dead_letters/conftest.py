@@ -71,7 +71,7 @@ def make_manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: F
         store=shop.store,
         dead_letters=dead_letters,
         publisher=publisher,
-        send_wakeups=shop.announce,
+        send_wakeups=shop.send_wakeups,
         policy=shop.policy,
         warehouses=WAREHOUSES,
         messages=messages,

@@ -1,4 +1,4 @@
-"""Doctor findings for stuck orders and for closed orders with an open authorization."""
+"""Test that `orderwright doctor` reports stuck orders and closed orders with an open payment authorization."""
 
 from collections.abc import Iterator
 
@@ -92,11 +92,13 @@ def test_open_authorization_of_a_closed_order_is_reported_until_it_expires(
     assert problems(runtime) == [("fail", "held money", "P12")]
     execute(
         database,
-        "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('payment-o1', 99, 'VoidFailed', 1, '{}', '{}')",
+        "INSERT INTO events (stream, version, type, schema, data, meta) "
+        "VALUES ('payment-o1', 99, 'VoidFailed', 1, '{}', '{}')",
     )
     assert problems(runtime) == [("warn", "held money", "P12")]
     execute(
         database,
-        'SET session_replication_role = replica; UPDATE events SET data = data || \'{"expires_at": "2020-01-01T00:00:00Z"}\'',
+        "SET session_replication_role = replica; "
+        'UPDATE events SET data = data || \'{"expires_at": "2020-01-01T00:00:00Z"}\'',
     )
     assert problems(runtime) == []

@@ -1,4 +1,4 @@
-"""Operator actions on failed step runs: retry, discard, restore, resolve and dry run."""
+"""Operator actions on failed jobs: retry, discard, restore, resolve and dry run."""
 
 import pytest
 
@@ -72,7 +72,7 @@ def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop
     assert events(shop, StepRetried) == []
 
 
-def test_a_discarded_run_waits_until_it_is_restored(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_a_discarded_job_waits_until_it_is_restored(shop: PostgresShop, manager: DeadLetterManager) -> None:
     dead_order(shop)
     dead_letter = find_one(manager)
     assert manager.discard([dead_letter.id], ADA)[0].done
@@ -86,7 +86,7 @@ def test_a_discarded_run_waits_until_it_is_restored(shop: PostgresShop, manager:
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_job_queue_rebuild_skips_discarded_runs(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_job_queue_rebuild_skips_discarded_jobs(shop: PostgresShop, manager: DeadLetterManager) -> None:
     dead_order(shop)
     manager.discard([find_one(manager).id], ADA)
     shop.store.sql("DELETE FROM step_runs")
@@ -96,7 +96,7 @@ def test_job_queue_rebuild_skips_discarded_runs(shop: PostgresShop, manager: Dea
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_a_run_of_an_order_that_does_not_exist_can_only_be_discarded(
+def test_a_job_of_an_order_that_does_not_exist_can_only_be_discarded(
     shop: PostgresShop, manager: DeadLetterManager
 ) -> None:
     shop.store.sql(

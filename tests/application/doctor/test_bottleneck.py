@@ -1,4 +1,4 @@
-"""Tests that the bottleneck names the right cause."""
+"""Test that `orderwright doctor` reports the correct cause of a job backlog."""
 
 from datetime import timedelta
 from types import SimpleNamespace

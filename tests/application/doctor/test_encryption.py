@@ -1,4 +1,4 @@
-"""Doctor findings for the master key and for unencrypted personal data."""
+"""Test what `orderwright doctor` reports about the master encryption key and unencrypted personal data."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Doctor findings for an etcd cluster."""
+"""Test what `orderwright doctor` reports about an etcd cluster."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Doctor findings for read models that differ from the events."""
+"""Test that `orderwright doctor` reports read models that differ from the events."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Doctor findings for planning stalls and corrupted stock snapshots."""
+"""Test that `orderwright doctor` reports stalled stock allocation and corrupted stock snapshots."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

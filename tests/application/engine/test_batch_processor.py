@@ -182,7 +182,7 @@ def test_reloading_an_order_bypasses_the_cache(shop: PostgresShop) -> None:
     assert HoldReason.OTHER in batch.reload("o1").view.order.holds
 
 
-def test_all_runs_of_a_corrupt_order_are_released_when_one_is_fenced(
+def test_all_jobs_of_a_corrupt_order_are_released_when_one_is_fenced(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.place("o1")

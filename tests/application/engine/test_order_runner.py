@@ -1,4 +1,4 @@
-"""Test the events, external calls and run states that result from advancing one order, without a store."""
+"""Test the events, external calls and job states that result from advancing one order, without a store."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -29,7 +29,7 @@ from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, un
 
 HOLDER = LeaseOwner(id=1, epoch=100)
 APPROVED = outside.RiskVerdict(decision="approve", score=1)
-PLACED = views.having(an_order(CUPS), view=empty_view("o1"))
+PLACED = views.view_after(an_order(CUPS), view=empty_view("o1"))
 PLANNED = views.planned(views.authorized(placed=an_order(CUPS)), assigned(1, units(CUPS)))
 
 
@@ -89,7 +89,7 @@ def carried(result: AdvanceResult) -> list[Step]:
 
 
 def test_call_is_returned_with_its_recorded_intent() -> None:
-    view = views.having(views.APPROVED, view=PLACED)
+    view = views.view_after(views.APPROVED, view=PLACED)
     result = advance(view, run(Step.AUTHORIZE))
     assert names(result) == ["AuthorizationStarted"]
     assert states(result) == ["running"]
@@ -98,7 +98,7 @@ def test_call_is_returned_with_its_recorded_intent() -> None:
 
 
 def test_existing_intent_triggers_a_status_lookup() -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
+    view = advance(views.view_after(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     [call] = advance(view, run(Step.AUTHORIZE)).calls
     assert call.inquire
 
@@ -124,7 +124,7 @@ def test_step_not_served_by_this_worker_gets_a_wake_up() -> None:
     assert result.wake_ups == ((Step.AUTHORIZE, "o1"),)
 
 
-def test_stopping_worker_claims_no_follow_up_runs() -> None:
+def test_stopping_worker_claims_no_follow_up_jobs() -> None:
     result = advance(PLACED, answers=[(run(Step.RISK), APPROVED)], carry=False)
     assert (carried(result), result.wake_ups) == ([], ((Step.AUTHORIZE, "o1"),))
 
@@ -145,12 +145,12 @@ def test_expected_stock_version_excludes_new_events() -> None:
     assert result.append_request.expected["stock-north+cup"] == 1
 
 
-def test_obsolete_run_finishes_without_events() -> None:
+def test_obsolete_job_finishes_without_events() -> None:
     result = advance(PLACED, run(Step.LABEL, 1))
     assert (states(result), names(result)) == (["done"], [])
 
 
-def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter_without_an_event() -> None:
+def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter_without_an_event() -> None:
     result = advance(empty_view("o1"), run(Step.LABEL, 1))
     assert (states(result), names(result)) == (["dead"], [])
 
@@ -166,10 +166,10 @@ def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter_without_an_event
         (Poison("x"), 1, "dead", ["StepFailed"]),
     ],
 )
-def test_error_type_determines_run_state_and_events(
+def test_error_type_determines_job_state_and_events(
     error: Exception, attempts: int, state: str, events: list[str]
 ) -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
+    view = advance(views.view_after(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     result = advance(view, answers=[(run(Step.AUTHORIZE, attempts=attempts), error)])
     assert (states(result), names(result)) == ([state], events)
     assert result.calls == ()
@@ -186,7 +186,7 @@ def test_error_type_determines_run_state_and_events(
     ],
 )
 def test_a_dead_letter_says_whether_its_operation_may_have_happened(errors: list[Exception], *, unknown: bool) -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
+    view = advance(views.view_after(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     for attempts, error in enumerate(errors[:-1], start=1):
         view = advance(view, answers=[(run(Step.AUTHORIZE, attempts=attempts), error)]).order.view
     result = advance(view, answers=[(run(Step.AUTHORIZE, attempts=len(errors)), errors[-1])])
@@ -208,7 +208,7 @@ def test_unexpected_response_is_dead_lettered() -> None:
     assert "PaymentVoided is not a valid response" in result.append_request.settled[0].error
 
 
-def test_failed_run_does_not_stop_other_runs_of_the_order() -> None:
+def test_failed_job_does_not_stop_other_jobs_of_the_order() -> None:
     view = views.handed_over(PLANNED)
     sent = (run(Step.NOTIFY, 1), outside.CustomerNotified(message_id="m"))
     result = advance(view, run(Step.CAPTURE, 1), answers=[(run(Step.DELIVER, 1), Transient("busy")), sent])
@@ -216,7 +216,7 @@ def test_failed_run_does_not_stop_other_runs_of_the_order() -> None:
     assert names(result) == ["StepSucceeded", "CaptureStarted"]
 
 
-def test_failed_follow_up_run_is_left_in_the_queue() -> None:
+def test_failed_follow_up_job_is_left_in_the_queue() -> None:
     view = advance(PLACED, answers=[(run(Step.RISK), APPROVED)]).order.view
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
     context = Context(now=LATER, policy=views.POLICY, warehouses=())
@@ -229,7 +229,7 @@ def test_failed_follow_up_run_is_left_in_the_queue() -> None:
     assert result.wake_ups == ((Step.ALLOCATE, "o1"),)
 
 
-def test_pending_response_reschedules_the_run() -> None:
+def test_pending_response_reschedules_the_job() -> None:
     view = views.handed_over(PLANNED)
     in_transit = outside.ParcelStatus(status="in_transit", at=LATER)
     [settled] = advance(view, answers=[(run(Step.DELIVER, 1), in_transit)]).append_request.settled
@@ -238,16 +238,16 @@ def test_pending_response_reschedules_the_run() -> None:
 
 
 def test_late_authorization_of_a_cancelled_order_is_voided() -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
+    view = advance(views.view_after(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     cancelled = CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="ada", at=NOON)
-    view = views.having(cancelled, view=view)
+    view = views.view_after(cancelled, view=view)
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
     result = advance(view, answers=[(run(Step.AUTHORIZE), authorization)])
     assert names(result)[:2] == ["Authorized", "LinesCancelled"]
     assert {call.run.key.step for call in result.calls} == {Step.VOID, Step.NOTIFY}
 
 
-def test_several_runs_of_an_order_share_one_append() -> None:
+def test_several_jobs_of_an_order_share_one_append() -> None:
     view = views.handed_over(PLANNED)
     result = advance(view, run(Step.CAPTURE, 1), run(Step.DELIVER, 1), run(Step.NOTIFY, 1))
     assert states(result) == ["running", "running", "running"]
@@ -270,12 +270,12 @@ def test_failed_step_rolls_back_its_stock_changes() -> None:
     assert book.entries() == loaded
 
 
-def test_append_metadata_names_the_run_and_the_worker() -> None:
+def test_append_metadata_names_the_job_and_the_worker() -> None:
     meta = advance(PLACED, run(Step.RISK)).append_request.meta
     assert (meta.causation_id, meta.correlation_id, meta.actor) == ("o1/risk/0/1", "o1", "w")
 
 
-def test_run_that_keeps_crashing_workers_is_dead_lettered() -> None:
+def test_job_that_keeps_crashing_workers_is_dead_lettered() -> None:
     assert advance(PLACED, run(Step.RISK)._replace(crashes=5)).calls
     result = advance(PLACED, run(Step.RISK)._replace(crashes=6))
     assert not result.calls

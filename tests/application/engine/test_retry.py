@@ -162,13 +162,13 @@ def test_permanent_error_is_not_retried_regardless_of_the_breaker() -> None:
     assert decider(unhealthy=frozenset({"payment"})).decide(Poison("x"), make_run(), NOON) == GiveUp(reason="Poison: x")
 
 
-def test_open_breaker_parks_the_run_without_backoff() -> None:
+def test_open_breaker_parks_the_job_without_backoff() -> None:
     decision = decider().decide(BreakerOpen("payment"), make_run(99), NOON)
     assert isinstance(decision, Retry)
     assert (decision.parked_on, decision.keep_attempt, decision.due_in) == ("payment", False, timedelta(0))
 
 
-def test_rate_limited_run_is_delayed_without_using_an_attempt() -> None:
+def test_rate_limited_job_is_delayed_without_using_an_attempt() -> None:
     decision = decider().decide(RateLimited("429", retry_after_s=30.0), make_run(99), NOON)
     assert isinstance(decision, Retry)
     assert (decision.keep_attempt, decision.due_in >= timedelta(seconds=30)) == (False, True)
@@ -199,7 +199,7 @@ def test_expired_idempotency_key_means_an_unknown_outcome() -> None:
 @pytest.mark.parametrize(
     ("crashes", "step", "unknown"), [(5, Step.RISK, None), (6, Step.RISK, True), (6, Step.CLOSE, False)]
 )
-def test_run_is_dead_lettered_after_more_than_five_crashes(crashes: int, step: Step, unknown: bool | None) -> None:
+def test_job_is_dead_lettered_after_more_than_five_crashes(crashes: int, step: Step, unknown: bool | None) -> None:
     decision = decider().crashed(make_run(step=step, crashes=crashes))
     assert (decision.unknown if decision else None) == unknown
 

@@ -1,4 +1,4 @@
-"""Test that sending wake-ups neither fails nor blocks the caller during a broker outage."""
+"""Test that notifying workers of new jobs neither fails nor blocks the caller during a broker outage."""
 
 import threading
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""The public form of events, checked on the golden example of every stored type and schema."""
+"""Test the format in which the event feed publishes events, using a saved example of every event type and version."""
 
 import json
 from datetime import UTC, datetime

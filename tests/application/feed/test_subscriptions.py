@@ -1,4 +1,4 @@
-"""Subscriptions on PostgreSQL: checkpoints, handler errors, fencing and takeover."""
+"""Test event feed subscriptions on PostgreSQL: checkpoints, handler errors and takeover by another consumer."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Sample exports, and helpers that change and read them."""
+"""Sample order exports from shop platforms, and helpers that modify and read them."""
 
 import csv
 import json

@@ -1,4 +1,4 @@
-"""The conversion of single orders."""
+"""Test converting one order from a shop platform's export format to an order submission."""
 
 from datetime import UTC
 

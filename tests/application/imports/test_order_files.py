@@ -1,4 +1,4 @@
-"""Whole files: detection, mappings, spreadsheets, limits and fuzzing."""
+"""Test importing order files: format detection, column mappings, spreadsheets, limits and fuzzed input."""
 
 import json
 import random

@@ -1,4 +1,4 @@
-"""Run a parallel submission into a text file and print the report. Arguments: SOURCE STORED FAULT.
+"""Submit orders in parallel, with a text file as the store, and print the report. Arguments: SOURCE STORED FAULT.
 
 This is a separate program because only a single-threaded process can fork safely.
 """

@@ -1,4 +1,4 @@
-"""Test that a closed intake neither stores nor loses orders, and tells clients to retry later."""
+"""Test that while order intake is turned off, no order is stored or lost and clients are told to retry later."""
 
 import random
 import threading

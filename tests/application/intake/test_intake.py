@@ -17,7 +17,7 @@ def expect_rejection(outcome: Outcome) -> Refused:
     return outcome
 
 
-def test_new_order_is_stored_with_its_first_run_and_a_wake_up() -> None:
+def test_new_order_is_stored_with_its_first_job_and_a_wake_up() -> None:
     store, wake_ups = FaultyStore(), FakeWakeUps()
     assert new_intake(store, wake_ups).accept([order("A")]) == [Accepted(order_id="A")]
     (recorded,) = store.read_all(after=0)
@@ -144,7 +144,7 @@ def test_order_rejected_by_the_domain_does_not_fail_its_batch() -> None:
     assert expect_rejection(outcomes[1]).errors[0].field == "total"
 
 
-def test_every_valid_corpus_order_gets_its_initial_runs() -> None:
+def test_every_valid_corpus_order_gets_its_initial_jobs() -> None:
     for case in ACCEPTED:
         store = FaultyStore()
         submission = parse_order(case.raw)

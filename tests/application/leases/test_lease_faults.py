@@ -140,7 +140,7 @@ print(settle(store, run, "done"), flush=True)
 """
 
 
-def test_worker_suspended_past_lease_expiry_cannot_complete_run(database: str) -> None:
+def test_worker_suspended_past_lease_expiry_cannot_complete_job(database: str) -> None:
     with closing(PostgresStore(database)) as store:
         enqueue(store, run_key())
         with subprocess.Popen(

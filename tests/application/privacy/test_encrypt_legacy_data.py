@@ -26,7 +26,8 @@ from tests.infrastructure.postgres.stores import make_dead_letter_store, make_ke
 DOWNGRADE_TO_SCHEMA_1 = """
 UPDATE events SET schema = 1, data = CASE type WHEN 'OrderPlaced'
     THEN data - '{customer, person, country}'::text[] || jsonb_build_object(
-        'customer_id', data -> 'customer', 'ship_to', (data #>> '{person,text}')::jsonb -> 'ship_to', 'note', 'ring twice')
+        'customer_id', data -> 'customer', 'ship_to', (data #>> '{person,text}')::jsonb -> 'ship_to',
+        'note', 'ring twice')
     ELSE data END
 """
 PERSONAL = "SELECT data::text FROM events WHERE type = 'OrderPlaced' OR data ? 'note'"
@@ -137,7 +138,8 @@ def test_encryption_mode_allows_no_other_changes_to_events(module_database: str,
     with psycopg.connect(module_database) as connection:
         connection.execute(
             "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-x', 1, 'OrderPlaced', 1,"
-            """ '{"total": {"amount": 5}, "lines": [{"sku": "tea"}], "ship_to": {"country": "DE"}, "policy": "p"}', '{}')"""
+            """ '{"total": {"amount": 5}, "lines": [{"sku": "tea"}],"""
+            """ "ship_to": {"country": "DE"}, "policy": "p"}', '{}')"""
         )
         connection.execute("SET LOCAL orderwright.sealing = 'on'")
         with pytest.raises(InsufficientPrivilege, match="append-only"):

@@ -1,4 +1,4 @@
-"""The order summary ignores an event without a handler, so each such event must be listed here on purpose."""
+"""Test that every event type is either handled by the order summary projection or explicitly listed as ignored."""
 
 from typing import get_args
 

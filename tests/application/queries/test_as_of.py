@@ -1,4 +1,4 @@
-"""Property: an as-of query equals the fold of the history truncated at that point."""
+"""Test that querying a past state gives the same result as replaying the events up to that point."""
 
 from random import Random
 

@@ -1,4 +1,4 @@
-"""Label files travel from the simulated carrier into PostgreSQL and back out through the query."""
+"""Test that shipping label files from the simulated carrier are stored in PostgreSQL and can be retrieved."""
 
 from xml.etree import ElementTree as ET
 
@@ -39,7 +39,7 @@ def labels(shop):
 
 
 def buy(shop):
-    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
 
 
 def text_of(document):

@@ -1,4 +1,4 @@
-"""Report totals must equal what reconciliation sees, however the days are divided."""
+"""Test that report totals equal the reconciliation totals, however the reporting period is split."""
 
 from collections import Counter
 from datetime import UTC, date, datetime, timedelta

@@ -1,4 +1,4 @@
-"""The payments report equals the totals that `reconcile` reads from Stripe, including changes made there."""
+"""Test that the payments report matches Stripe's totals, including changes made directly in Stripe."""
 
 from datetime import UTC, date
 

@@ -1,4 +1,4 @@
-"""Test that the settings cache file identifies the store, regardless of how its URL is written."""
+"""Test that different spellings of one settings store's URL map to the same settings cache file."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Test that the settings watcher never reverts and keeps the last valid settings on failure."""
+"""Test that the settings watcher never applies an older version and keeps the last valid settings on failure."""
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime

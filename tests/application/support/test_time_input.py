@@ -1,4 +1,4 @@
-"""Test how the `time_zone` setting affects typed times and the dates in submitted orders."""
+"""Test how the `time_zone` setting affects times that users enter and the dates in submitted orders."""
 
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo

@@ -1,1 +1,1 @@
-"""The scenarios of the fault matrix, by component."""
+"""The chaos scenarios, grouped by the component that fails. Each scenario is one row of the fault matrix report."""

@@ -1,4 +1,4 @@
-"""Fault matrix rows that are covered by pytest tests."""
+"""Register the chaos scenarios that are implemented as ordinary pytest tests."""
 
 from tests.chaos.matrix import covered_by_tests
 
@@ -8,7 +8,7 @@ PROJECTOR = "tests/infrastructure/postgres/projections/test_projector.py"
 REBUILD = "tests/infrastructure/postgres/projections/test_rebuild.py"
 CODEC = "tests/infrastructure/serialization/test_codec.py"
 POOLER = "tests/infrastructure/postgres/test_pooler.py"
-MISBEHAVIOR = "tests/infrastructure/gateways/test_misbehavior.py"
+HTTP_ERRORS = "tests/infrastructure/gateways/test_error_handling.py"
 
 covered_by_tests(
     "F34",
@@ -51,10 +51,10 @@ covered_by_tests(
 covered_by_tests(
     "F72b",
     "invalid, incomplete and redirecting HTTP responses",
-    f"{MISBEHAVIOR}::test_the_outcome_is_unknown_when_the_service",
-    f"{MISBEHAVIOR}::test_the_deadline_holds_while_the_service",
-    f"{MISBEHAVIOR}::test_a_redirect_is_not_followed",
-    f"{MISBEHAVIOR}::test_decline_is_accepted_with_status_200_or_402",
+    f"{HTTP_ERRORS}::test_the_outcome_is_unknown_when_the_service",
+    f"{HTTP_ERRORS}::test_the_deadline_holds_while_the_service",
+    f"{HTTP_ERRORS}::test_a_redirect_is_not_followed",
+    f"{HTTP_ERRORS}::test_decline_is_accepted_with_status_200_or_402",
 )
 covered_by_tests(
     "F75",

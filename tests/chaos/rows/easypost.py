@@ -1,4 +1,4 @@
-"""EasyPost faults: lost responses, crashes during a purchase, and labels voided in the dashboard."""
+"""EasyPost faults: lost responses, crashes during a label purchase, and labels voided in EasyPost's dashboard."""
 
 from tests.chaos.matrix import row
 from tests.chaos.run import Run

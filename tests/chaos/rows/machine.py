@@ -1,4 +1,7 @@
-"""Host faults: packet loss, a full disk, power loss and clock jumps. Rows that need root are skipped without it."""
+"""Host faults: packet loss, a full disk, power loss and clock jumps.
+
+Scenarios that need root are skipped without it.
+"""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Network faults, injected by the TCP proxies through which worker-1 and the relay connect."""
+"""Network faults, injected by the TCP proxies through which one worker and the relay process connect."""
 
 from datetime import UTC, datetime
 

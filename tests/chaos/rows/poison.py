@@ -1,6 +1,6 @@
 """Poison orders, which make a worker fail, crash or hang. Only these orders may become dead letters.
 
-This group allows four attempts to keep the rows short. Once the fault is removed, a retry must succeed.
+This group allows four attempts to keep the scenarios short. Once the fault is removed, a retry must succeed.
 """
 
 from tests.chaos.load import Order

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from tests.domain.examples import CUPS, LATER, NOON, eur, units
-from tests.spec import Spec
+from tests.given_when_then import Spec
 
 PARCEL = Spec(fulfillments.DECIDER)
 CREATE = fulfillments.Create(fulfillment_id="o1+1", order_id="o1", warehouse="north", units=(units(CUPS),), at=NOON)

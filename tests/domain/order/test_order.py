@@ -12,7 +12,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.values import Money, OrderLine, Units
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
-from tests.spec import Spec
+from tests.given_when_then import Spec
 
 ORDER = Spec(orders.DECIDER)
 PLACED = an_order()

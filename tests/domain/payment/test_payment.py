@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from tests.domain.examples import LATER, NOON, eur
-from tests.spec import Spec
+from tests.given_when_then import Spec
 
 PAYMENT = Spec(payments.DECIDER)
 START = payments.StartAuthorization(order_id="o1", amount=eur(1000), at=NOON)

@@ -1,4 +1,4 @@
-"""Deriving needs-attention items from an order's state."""
+"""Test how the problems that need an operator's attention are derived from an order's state."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from orderwright.domain.process.attention import order_items
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.refunds import approve_refund
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
-from tests.domain.views import authorized, captured, handed_over, having, parcel, planned
+from tests.domain.views import authorized, captured, handed_over, parcel, planned, view_after
 
 PLANNED = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
 PAID = captured(handed_over(captured(handed_over(PLANNED), 1499), 2), 3000, 2)
@@ -23,11 +23,11 @@ def listed(view):
 
 def refunded(view, **what):
     changes = approve_refund(view, reason=payments.RefundReason.LOST, by="ada", note="", now=NOON, **what)
-    return having(*(event for _, events in changes for event in events), view=view)
+    return view_after(*(event for _, events in changes for event in events), view=view)
 
 
 def dismissed(view, key):
-    return having(AttentionDismissed(item=key, by="ada", note="known", at=NOON), view=view)
+    return view_after(AttentionDismissed(item=key, by="ada", note="known", at=NOON), view=view)
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_a_refund_resolves_only_the_lost_parcels_that_it_covers(refund, remainin
 
 def test_a_rejected_email_is_listed_again_after_an_earlier_one_was_dismissed():
     def email(view, detail):
-        return having(StepSucceeded(step=Step.NOTIFY, part=1, ordinal=1, detail=detail, at=NOON), view=view)
+        return view_after(StepSucceeded(step=Step.NOTIFY, part=1, ordinal=1, detail=detail, at=NOON), view=view)
 
     assert listed(email(email(PAID, "message-1"), "refused (no_address)")) == {}
     view = dismissed(email(PAID, "refused (smtp_550)"), "email-1")
@@ -55,19 +55,21 @@ def test_a_rejected_email_is_listed_again_after_an_earlier_one_was_dismissed():
 
 
 def test_a_dispute_is_listed_until_it_is_won():
-    view = having(payments.Disputed(reference="dp", amount=eur(4499), reason="fraudulent", at=NOON), view=PAID)
+    view = view_after(payments.Disputed(reference="dp", amount=eur(4499), reason="fraudulent", at=NOON), view=PAID)
     assert listed(view) == {"dispute-1": 4499}
-    assert listed(having(payments.DisputeDecided(reference="dp", lost=False, at=NOON), view=view)) == {}
+    assert listed(view_after(payments.DisputeDecided(reference="dp", lost=False, at=NOON), view=view)) == {}
 
 
 def test_an_overpayment_is_owed_until_it_is_refunded_or_settled_and_is_not_returned_twice():
     extra = payments.CapturedExternally(
         capture_id="o1+x1+0", payment="r2", amount=eur(500), from_authorization=0, at=NOON
     )
-    view = having(extra, view=PAID)
+    view = view_after(extra, view=PAID)
     assert listed(view) == {"overpayment-500": 500}
     assert listed(refunded(view, amount=500)) == {}
-    settled = having(MoneyOwedSettled(debt="overpayment", amount=eur(500), by="ada", note="cash", at=NOON), view=view)
+    settled = view_after(
+        MoneyOwedSettled(debt="overpayment", amount=eur(500), by="ada", note="cash", at=NOON), view=view
+    )
     assert listed(settled) == {}
     assert refunded(settled).payment.refunds[1].amount() == 4499
     with pytest.raises(CommandRefused):
@@ -75,16 +77,16 @@ def test_an_overpayment_is_owed_until_it_is_refunded_or_settled_and_is_not_retur
 
 
 def test_a_dismissed_shortfall_is_listed_again_when_it_grows():
-    view = having(payments.RefundedExternally(payment="r1", reference="a", amount=eur(500), at=NOON), view=PAID)
+    view = view_after(payments.RefundedExternally(payment="r1", reference="a", amount=eur(500), at=NOON), view=PAID)
     assert listed(view) == {"shortfall-500": 500}
     view = dismissed(view, "shortfall-500")
     assert listed(view) == {}
-    view = having(payments.RefundedExternally(payment="r1", reference="b", amount=eur(500), at=NOON), view=view)
+    view = view_after(payments.RefundedExternally(payment="r1", reference="b", amount=eur(500), at=NOON), view=view)
     assert listed(view) == {"shortfall-1000": 1000}
 
 
 def test_a_failed_external_refund_is_money_owed():
     refund = {"payment": "r1", "reference": "a", "amount": eur(500), "at": NOON}
-    view = having(payments.RefundedExternally(**refund), payments.ExternalRefundFailed(**refund), view=PAID)
+    view = view_after(payments.RefundedExternally(**refund), payments.ExternalRefundFailed(**refund), view=PAID)
     assert listed(view) == {"external_refund-500": 500}
     assert listed(refunded(view)) == {}

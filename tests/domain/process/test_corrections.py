@@ -14,7 +14,7 @@ from orderwright.domain.process import Policy, stock_stream
 from orderwright.domain.process.jobs import RunKey, Step
 from orderwright.domain.process.steps import unpaid_parcels
 from orderwright.domain.values import Money, Units
-from tests.domain.examples import CUPS, POT, ada, an_order
+from tests.domain.examples import CUPS, POT, an_order, example_personal_data
 from tests.domain.simulation import START, Pipeline
 
 CUPS_NORTH, CUPS_SOUTH, POTS_NORTH = (
@@ -297,7 +297,10 @@ def test_order_resumes_after_a_rejected_address_is_corrected() -> None:
     shop.run_until_idle()
     assert shop.views["o1"].order.closed == "delivered"
     assert types(shop, "order-o1").count("RiskAssessed") == 2
-    assert [item.person for item in shop.services.requests if isinstance(item, outside.BuyLabel)] == [ada(), ada("NO")]
+    assert [item.person for item in shop.services.requests if isinstance(item, outside.BuyLabel)] == [
+        example_personal_data(),
+        example_personal_data("NO"),
+    ]
 
 
 def test_address_change_replaces_the_label() -> None:
@@ -334,7 +337,7 @@ def test_address_cannot_change_after_handover() -> None:
     place(shop)
     shop.run_until_idle()
     change = orders.ChangeShippingAddress(
-        person=ada(), country="IT", by="ann", at=shop.now, handed_over=shop.views["o1"].handed_over()
+        person=example_personal_data(), country="IT", by="ann", at=shop.now, handed_over=shop.views["o1"].handed_over()
     )
     with pytest.raises(CommandRefused, match="everything was handed over"):
         orders.decide(change, shop.views["o1"].order)

@@ -1,4 +1,4 @@
-"""A dispute holds unshipped goods for review."""
+"""Test that a payment dispute puts the order's unshipped goods on hold for review."""
 
 from orderwright.domain.order import HoldPlaced, HoldReason
 from orderwright.domain.outside import DisputeState, PaymentState
@@ -6,7 +6,7 @@ from orderwright.domain.payment import PaymentSynced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.payment_sync import compare
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
-from tests.domain.views import authorized, handed_over, having, planned
+from tests.domain.views import authorized, handed_over, planned, view_after
 
 PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 
@@ -17,7 +17,7 @@ def report_dispute(view: OrderView, *, lost: bool | None = None) -> tuple[OrderV
     changes = compare(view, {"pi_1": state}, NOON)
     events = [event for _, stream_events in changes for event in stream_events if not isinstance(event, PaymentSynced)]
     assert {event.reason for event in events if isinstance(event, HoldPlaced)} <= {HoldReason.HIGH_RISK_OF_FRAUD}
-    return having(*events, view=view), [type(event).__name__ for event in events]
+    return view_after(*events, view=view), [type(event).__name__ for event in events]
 
 
 def test_dispute_holds_an_unshipped_order() -> None:

@@ -6,13 +6,13 @@ from orderwright.domain.process import extend, react, steps
 from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.values import OrderLine
 from tests.domain.examples import NOON, an_order, assigned, units
-from tests.domain.views import APPROVED, POLICY, authorized, having, parcel, planned
+from tests.domain.views import APPROVED, POLICY, authorized, parcel, planned, view_after
 
 GIFT = OrderLine(number=1, sku="gift", quantity=1, amount=0)
 
 
 def test_free_order_is_authorized_without_a_gateway_call() -> None:
-    view = having(an_order(GIFT, shipping=0), APPROVED)
+    view = view_after(an_order(GIFT, shipping=0), APPROVED)
     result = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
     assert result.request is None
     assert [type(event).__name__ for _, events in result.changes for event in events] == [
@@ -34,6 +34,6 @@ def test_free_parcel_is_captured_without_a_gateway_call() -> None:
 
 
 def test_paid_order_calls_the_gateway() -> None:
-    view = having(an_order(), APPROVED)
+    view = view_after(an_order(), APPROVED)
     result = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
     assert isinstance(result.request, outside.AuthorizePayment)

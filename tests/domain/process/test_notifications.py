@@ -1,4 +1,4 @@
-"""Optional customer emails. They are enabled per order at placement, so existing orders never get them late."""
+"""Test optional customer emails. Enabling them affects only orders that are placed afterwards."""
 
 from msgspec.structs import replace
 

@@ -15,7 +15,7 @@ from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.process.steps import refunds
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.domain.process.test_corrections import make_shop, place
-from tests.domain.views import APPROVED, authorized, captured, handed_over, having, planned, scheduled
+from tests.domain.views import APPROVED, authorized, captured, handed_over, planned, scheduled, view_after
 
 PAID = captured(handed_over(planned(authorized(), assigned(1, units(CUPS), units(POT)))), 4499)
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
@@ -25,7 +25,7 @@ REFUND = RunKey("o1", Step.REFUND, 1, 1)
 
 
 def with_refund(view: OrderView = PAID, **options: Any) -> OrderView:
-    return having(*refunds.approve_refund(view, **REFUND_DETAILS, **options)[0][1], view=view)
+    return view_after(*refunds.approve_refund(view, **REFUND_DETAILS, **options)[0][1], view=view)
 
 
 def amounts(view: OrderView) -> dict[str, int]:
@@ -33,7 +33,7 @@ def amounts(view: OrderView) -> dict[str, int]:
 
 
 def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
-    return having(*[event for _, events in result.changes for event in events], view=view)
+    return view_after(*[event for _, events in result.changes for event in events], view=view)
 
 
 def begin(view: OrderView, key: RunKey = REFUND) -> tuple[OrderView, steps.StepResult]:
@@ -48,7 +48,7 @@ def respond(view: OrderView, response: outside.Answer, key: RunKey = REFUND) -> 
 
 def dead_lettered(view: OrderView, key: RunKey = REFUND) -> OrderView:
     failed = StepFailed(step=key.step, part=key.part, ordinal=key.ordinal, attempts=1, reason="no", at=NOON)
-    return having(failed, view=view)
+    return view_after(failed, view=view)
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_rejected_refund_is_dead_lettered_and_retried_with_a_new_key() -> None:
     assert result.failed == "the gateway rejected the refund (closed)"
     view = dead_lettered(view)
     assert (Step.REFUND, 1, 1) in scheduled(view), "the run must stay scheduled until an operator resolves it"
-    view = having(StepRetried(step=Step.REFUND, part=1, ordinal=1, by="ann", note="", at=NOON), view=view)
+    view = view_after(StepRetried(step=Step.REFUND, part=1, ordinal=1, by="ann", note="", at=NOON), view=view)
     assert (Step.REFUND, 1, 1) in scheduled(view)
     assert begin(view)[1].request.key == "o1+1:refund:1:2"
 
@@ -150,7 +150,7 @@ def test_refund_that_fails_after_success_is_dead_lettered() -> None:
     view, _ = begin(with_refund(amount=5))
     view, _ = respond(view, outside.PaymentRefunded(reference="b1", amount=eur(5)))
     bounced = payments.RecordBounced(reference="b1", code="closed_account", at=LATER)
-    view = having(*payments.decide(bounced, view.payment), view=view)
+    view = view_after(*payments.decide(bounced, view.payment), view=view)
     assert not payments.decide(bounced, view.payment), "a duplicate report must be ignored"
     assert (Step.REFUND, 1, 1) in scheduled(view)
     view, result = begin(view)
@@ -174,12 +174,12 @@ def test_refund_paid_elsewhere_counts_against_the_limit() -> None:
 def test_withdrawn_refund_can_be_approved_again() -> None:
     view = with_refund(lines=[(1, 3)])
     withdraw = payments.SettleRefund(number=1, how="withdrawn", by="ann", note="", at=NOON)
-    view = having(*payments.decide(withdraw, view.payment), view=view)
+    view = view_after(*payments.decide(withdraw, view.payment), view=view)
     assert Step.REFUND not in {step for step, _, _ in scheduled(view)}
     assert amounts(with_refund(view, lines=[(1, 3)])) == {"o1+1": 1000}
 
 
-def test_refund_resolved_as_not_done_restarts_as_a_new_run() -> None:
+def test_refund_resolved_as_not_done_restarts_as_a_new_job() -> None:
     view, _ = begin(with_refund(amount=5))
     result = steps.resolve_manually(
         dead_lettered(view), REFUND, happened=False, reference="", context=steps.Context(now=LATER)
@@ -199,7 +199,7 @@ def test_pending_refund_is_polled() -> None:
 
 def test_authorization_can_be_resolved_as_already_captured() -> None:
     start = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON)
-    view = having(an_order(), APPROVED, start)
+    view = view_after(an_order(), APPROVED, start)
     authorize = RunKey("o1", Step.AUTHORIZE)
     result = steps.resolve_manually(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
     assert apply_result(view, result).payment.taken == "ch_1"
@@ -223,11 +223,11 @@ def test_prepayment_covers_shipped_parcels_and_the_rest_is_refunded() -> None:
 
 def test_lost_dispute_reduces_the_refundable_amount() -> None:
     dispute = payments.RecordDispute(reference="dp_1", amount=eur(4000), reason="fraudulent", at=NOON)
-    disputed = having(*payments.decide(dispute, PAID.payment), view=PAID)
+    disputed = view_after(*payments.decide(dispute, PAID.payment), view=PAID)
     with pytest.raises(CommandRefused, match="disputed"):
         with_refund(disputed)
     decided = payments.decide(replace(dispute, lost=True), disputed.payment)
-    lost = having(*decided, view=disputed)
+    lost = view_after(*decided, view=disputed)
     assert not payments.decide(replace(dispute, lost=True), lost.payment)
     assert amounts(with_refund(lost)) == {"o1+1": 499}
     with pytest.raises(CommandRefused, match=r"only EUR 4\.99"):

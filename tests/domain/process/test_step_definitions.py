@@ -1,4 +1,4 @@
-"""Every step is declared completely."""
+"""Test that every order processing step has a complete definition."""
 
 import inspect
 import re

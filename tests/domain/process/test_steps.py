@@ -16,14 +16,14 @@ from orderwright.domain.process import OrderView, Template, steps
 from orderwright.domain.process.jobs import Run, RunKey, Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
-from tests.domain.views import APPROVED, authorized, captured, handed_over, having, labelled, planned, scheduled
+from tests.domain.views import APPROVED, authorized, captured, handed_over, labelled, planned, scheduled, view_after
 
 NORTH = Warehouse(id="north", countries=("NO",))
 PAYMENT, ORDER = processes.payment_stream("o1"), processes.order_stream("o1")
 PARCEL = processes.fulfillment_stream("o1", 1)
 CUPS_NORTH, POT_NORTH = processes.stock_stream("north", "cup"), processes.stock_stream("north", "pot")
 ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))
-TO_AUTHORIZE = having(an_order(), APPROVED)
+TO_AUTHORIZE = view_after(an_order(), APPROVED)
 
 
 def run(step: Step, part: int = 0, ordinal: int = 1) -> Run:
@@ -80,7 +80,7 @@ def test_decline_during_cancellation_leaves_the_order_unchanged() -> None:
     requested = orders.CancellationRequested(reason=CancelReason.STAFF, note="", by="ann", at=NOON)
     view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     result = steps.conclude(
-        having(requested, view=view),
+        view_after(requested, view=view),
         run(Step.AUTHORIZE),
         outside.PaymentDeclined(code="no", hard=False),
         with_stock(),
@@ -103,7 +103,7 @@ def test_duplicate_rejection_does_not_restore_a_released_hold(
     view = apply_result(view, steps.begin(view, work, with_stock()))
     view = apply_result(view, steps.conclude(view, work, refusal, with_stock()))
     (reason,) = view.order.holds
-    view = having(orders.HoldReleased(reason=reason, note="", by="ann", at=LATER), view=view)
+    view = view_after(orders.HoldReleased(reason=reason, note="", by="ann", at=LATER), view=view)
     assert not steps.conclude(view, work, refusal, with_stock()).changes
 
 
@@ -227,7 +227,7 @@ def test_tracking_interval_grows_with_time_in_transit() -> None:
 def test_cancellation_releases_parcels_stock_and_backorders_in_one_append() -> None:
     view = planned(authorized(), assigned(1, units(CUPS)), backorders=(waiting(units(POT)),))
     requested = orders.CancellationRequested(reason=CancelReason.STAFF, note="", by="ann", at=NOON)
-    view = having(requested, view=view)
+    view = view_after(requested, view=view)
     context = with_stock(allocated(3), stocks.Stock(backordered=1, backorders={"o1": 1}))
     result = steps.begin(view, run(Step.CANCEL, 0, 2), context)
     assert events_of(result) == {
@@ -246,7 +246,7 @@ def test_cancellation_does_not_lock_stock_of_shipped_parcels() -> None:
 
 def held(reason: HoldReason, view: OrderView) -> OrderView:
     hold = orders.HoldPlaced(reason=reason, note="", by="ann", at=NOON, until=LATER)
-    return having(hold, view=view)
+    return view_after(hold, view=view)
 
 
 @pytest.mark.parametrize(
@@ -276,7 +276,7 @@ OUT_OF_STOCK = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=
     ("view", "part", "ordinal", "template"),
     [
         (handed_over(ONE_PARCEL), 1, Template.SHIPPED, "parcel_shipped"),
-        (having(OUT_OF_STOCK, view=authorized()), 0, Template.CANCELLED + 1, "order_cancelled"),
+        (view_after(OUT_OF_STOCK, view=authorized()), 0, Template.CANCELLED + 1, "order_cancelled"),
         (authorized(), 0, Template.PAYMENT_DECLINED + 1, "payment_declined"),
     ],
 )
@@ -316,7 +316,7 @@ def test_stock_book_rolls_back_to_a_savepoint() -> None:
 def test_a_late_authorization_of_a_cancelled_order_is_voided() -> None:
     started = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     requested = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
-    view = having(requested, view=started)
+    view = view_after(requested, view=started)
     assert scheduled(view) == {(Step.AUTHORIZE, 0, 1)}
     response = outside.PaymentAuthorized(reference="r1", amount=eur(4499), expires_at=LATER)
     view = apply_result(view, steps.conclude(view, run(Step.AUTHORIZE), response, with_stock()))

@@ -15,16 +15,18 @@ from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.jobs import Run, RunKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
-from tests.domain.views import APPROVED, authorized, handed_over, having, labelled, parcel, planned, scheduled
+from tests.domain.views import APPROVED, authorized, handed_over, labelled, parcel, planned, scheduled, view_after
 
 ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 LINES = orders.LinesCancelled(
     units=(units(CUPS), units(POT)), stood_down=("o1+1",), reason=CancelReason.CUSTOMER, at=NOON
 )
-STOOD_DOWN = parcel(having(LINES, view=labelled(ONE_PARCEL)), 1, fulfillments.StoodDown(reason="cancelled", at=NOON))
-TO_VOID = having(LINES, view=authorized())
+STOOD_DOWN = parcel(
+    view_after(LINES, view=labelled(ONE_PARCEL)), 1, fulfillments.StoodDown(reason="cancelled", at=NOON)
+)
+TO_VOID = view_after(LINES, view=authorized())
 CASES = {
-    Step.AUTHORIZE: (having(an_order(), APPROVED), 0),
+    Step.AUTHORIZE: (view_after(an_order(), APPROVED), 0),
     Step.LABEL: (ONE_PARCEL, 1),
     Step.HAND_OVER: (labelled(ONE_PARCEL), 1),
     Step.CAPTURE: (handed_over(ONE_PARCEL), 1),
@@ -111,7 +113,7 @@ def test_resolving_as_not_done_retries_with_a_new_key(step: Step) -> None:
 def test_resolving_as_not_done_unblocks_cancellation(step: Step) -> None:
     view, key, _ = start_operation(step)
     requested = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
-    view = having(requested, view=view)
+    view = view_after(requested, view=view)
     assert Step.CANCEL not in {next_step for next_step, *_ in scheduled(view)}
     resolved = apply_result(view, steps.resolve_manually(view, key, False, "", context()))
     assert Step.CANCEL in {next_step for next_step, *_ in scheduled(resolved)}

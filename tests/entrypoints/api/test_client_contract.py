@@ -124,7 +124,7 @@ def test_stock_commands_change_the_stock_levels(client, database):
 def test_a_parcel_from_the_pick_list_ships_with_a_tracking_link(client, shop, database):
     shop.policy = Policy(sender="person")
     start(shop, "1", "2")
-    drive(shop, lambda: all("PickAccepted" in shop.event_types(name) for name in "12"), woken=True)
+    drive(shop, lambda: all("PickAccepted" in shop.event_types(name) for name in "12"), wake_ready_jobs=True)
     catch_up(database)
     client.execute(commands.HoldOrder("2"))
     assert client.call("list_parcels").items == (client.call("get_parcel", order_id="1", number=1),)
@@ -140,9 +140,9 @@ def test_a_parcel_from_the_pick_list_ships_with_a_tracking_link(client, shop, da
 def test_a_parcel_that_ships_after_its_cancellation_has_the_reported_tracking_number(client, shop):
     shop.policy = Policy(sender="person")
     start(shop, "1")
-    drive(shop, lambda: "PickAccepted" in shop.event_types("1"), woken=True)
+    drive(shop, lambda: "PickAccepted" in shop.event_types("1"), wake_ready_jobs=True)
     client.execute(commands.CancelOrder("1"))
-    drive(shop, lambda: shop.closed("1"), woken=True)
+    drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
     assert client.execute(commands.ShipParcel("1", parcel=1, carrier="UPS", tracking="1Z9")).effect.unbilled
     [parcel] = client.get_order("1").parcels
     assert (parcel.status, parcel.carrier, parcel.tracking) == ("shipped", "UPS", "1Z9")
@@ -154,7 +154,7 @@ def test_an_idempotency_key_refunds_once(client, shop):
     refund = commands.RefundOrder("1", amount=100)
     with pytest.raises(CommandRefused):  # a refusal does not use up the key
         client.execute(commands.RefundOrder("1", amount=5), key="k")
-    drive(shop, lambda: shop.closed("1"), woken=True)
+    drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
     order = client.get_order("1")
     assert order.captured == order.total
     assert client.execute(commands.RefundOrder("1"), dry_run=True).effect.refunded.amount == order.total
@@ -180,7 +180,7 @@ def test_wait_for_and_events_follow_an_order_to_its_end(client, shop):
     with ThreadPoolExecutor(1) as threads:
         waiting = threads.submit(client.wait_for, "1", "delivered")
         start(shop, "1")
-        drive(shop, lambda: shop.closed("1"), woken=True)
+        drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
         assert waiting.result().parcels[0].status == "delivered"
     with pytest.raises(CommandRefused, match="closed as delivered"):
         client.wait_for("1", "cancelled")
@@ -238,7 +238,7 @@ def test_a_label_is_downloaded_unchanged_and_logged(client, shop, labels):  # no
 
 def test_an_exchange_links_the_return_and_its_replacement_order(client, shop, database):
     start(shop, "1")
-    drive(shop, lambda: shop.closed("1"), woken=True)
+    drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
     number = client.execute(commands.CreateReturn("1", lines={1: 1}, warehouse="MAIN")).effect.return_number
     exchange = commands.ReceiveReturn("1", number=number, restock=False, resolution="replace", skus={1: "pot"})
     replacement = client.get_order(client.execute(exchange, key="k").effect.replacement_id)

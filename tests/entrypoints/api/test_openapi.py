@@ -41,7 +41,7 @@ EXISTING_IDS = """
 def test_schemathesis_finds_no_failure(shop, database, tmp_path, phases, examples, ids):
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "failed")
     shop.place("closed")
-    drive(shop, lambda: shop.closed("closed"), woken=True)
+    drive(shop, lambda: shop.closed("closed"), wake_ready_jobs=True)
     catch_up(database)
     (tmp_path / "schemathesis.toml").write_text(CONFIG + ids)
     with api_server(database) as api:

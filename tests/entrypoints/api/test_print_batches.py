@@ -59,7 +59,7 @@ def test_a_label_is_withheld_as_soon_as_the_order_changes(shop, database):
         address = Address(name="Test Customer", street="2 New Street", postal_code="10115", city="Berlin", country="DE")
         client.execute(commands.ChangeAddress("o1", address=address))
         assert_withheld("the address has changed")
-        drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2, woken=True)
+        drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2, wake_ready_jobs=True)
         [image] = images(client.print_labels("o1").content)
         assert "2 New Street" in image
         client.execute(commands.HoldOrder("o1", reason="OTHER"))

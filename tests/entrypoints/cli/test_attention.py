@@ -1,4 +1,4 @@
-"""The needs-attention list and money owed, through the CLI and against a real database."""
+"""Test the CLI commands for orders that need an operator's attention or have money owed, on a real database."""
 
 import json
 import shlex
@@ -57,7 +57,12 @@ class Operator:
         keys._cache.clear()
         shop.world._outside = DecryptingGateway(shop.world.services.gateways(), keys)
         worker = shop.worker(steps=set(Step) - {skip})
-        drive(shop, lambda: all(r.state == "dead" or r.key.step is skip for r in shop.store.runs()), worker, woken=True)
+        drive(
+            shop,
+            lambda: all(r.state == "dead" or r.key.step is skip for r in shop.store.runs()),
+            worker,
+            wake_ready_jobs=True,
+        )
         catch_up(self.database)
 
 

@@ -27,10 +27,10 @@ UNSAFE_TEXT = "\x1b[2J\x9b31m\u202eevil"
 
 @dataclass
 class DlqCli:
-    """Runs `orderwright dlq` commands and stores dead letters in row database."""
+    """Runs `orderwright dlq` commands and stores dead letters in one database."""
 
     dsn: str
-    letters: PostgresDeadLetters
+    dead_letter_store: PostgresDeadLetters
 
     def call(self, *arguments: str, stdin: bytes = b"") -> Result:
         environment = {"DATABASE_URL": self.dsn, "ORDERWRIGHT_LOG_LEVEL": "error", "COLUMNS": "300"}
@@ -42,7 +42,7 @@ class DlqCli:
     def add_message(self, body: bytes = b"{", reason: str = "body: is no JSON", **changes: Any) -> int:
         digest = hashlib.sha256(body).hexdigest()
         values = {"origin": "ow_orders", "message_id": digest[:9], "headers": {"content-type": "application/json"}}
-        return self.letters.add(
+        return self.dead_letter_store.add(
             RejectedMessage(reason=reason, body=body, size=len(body), sha256=digest, **{**values, **changes})
         )
 
@@ -139,7 +139,7 @@ def test_edit_accepts_large_messages_up_to_the_queue_limit(dlq: DlqCli) -> None:
         body = order_line(1).ljust(length)
         edited = dlq.call("edit", "1", "--file", "-", "--reason", "fixed", stdin=body)
         assert (edited.exit_code, message in edited.stderr) == (code, True), edited.stderr
-    [copy] = dlq.letters.get([2])
+    [copy] = dlq.dead_letter_store.get([2])
     assert copy.body == order_line(1).ljust(2_000_000)
 
 

@@ -55,7 +55,7 @@ def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: st
         shop,
         lambda: awaits_allocation(shop, "early", "late"),
         shop.worker(steps=set(Step) - {Step.ALLOCATE}),
-        woken=True,
+        wake_ready_jobs=True,
     )
     assert stuck(database) == {"early": [], "late": []}
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h' WHERE order_id = 'early'")
@@ -66,7 +66,10 @@ def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresSh
     shop.receive("cup")
     shop.place_lines("o1", CUPS)
     drive(
-        shop, lambda: "HandedOver" in shop.event_types("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True
+        shop,
+        lambda: "HandedOver" in shop.event_types("o1"),
+        shop.worker(steps=set(Step) - {Step.CAPTURE}),
+        wake_ready_jobs=True,
     )
     assert "orders collect" not in call(database, "show", "o1").stdout
     at, amount = shop.store.now(), shop.view("o1").payment.authorized
@@ -90,7 +93,7 @@ def test_event_data_decodes_ids_but_not_free_text(shop: PostgresShop, database: 
     shop.receive("cup%2FL")
     shop.place_lines("%231001", replace(CUPS, sku="cup%2FL"), note="100%25 wool")
     shop.worker()
-    drive(shop, lambda: shop.closed("%231001"), woken=True)
+    drive(shop, lambda: shop.closed("%231001"), wake_ready_jobs=True)
     result = json.loads(call(database, "show", "#1001", "--json").stdout)
     data = {event["type"]: event["data"] for event in result["events"]}
     placed, created = data["OrderPlaced"], data["FulfillmentCreated"]

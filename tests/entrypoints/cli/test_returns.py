@@ -19,7 +19,7 @@ def closed_order(shop):
     shop.receive("pot", 20)
     shop.place("o1")
     shop.worker()
-    drive(shop, shop.is_idle, woken=True)
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
 
 
 @pytest.fixture
@@ -40,7 +40,7 @@ def test_a_return_a_reshipment_and_its_refund_are_listed(shop, cli, database):
     assert "o1 return 1" in cli("returns create o1 --line 1:1").output
     assert "refund EUR 2.33, add 1 x cup at north" in cli("returns receive o1 1 --restock --refund --fee 1.00").output
     assert "create order #7 free" in cli("parcels reship o1 --problem damaged --line 2:1 --replacement-id #7").output
-    drive(shop, shop.is_idle, woken=True)
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
     assert "refund EUR 30.00" in cli("parcels refund #7 --problem lost").output
     cli("returns create o1 --all --requested")
     catch_up(database)
@@ -72,7 +72,7 @@ def test_a_cancelled_exchange_is_refunded(shop, cli):
     cli("returns receive o1 1 --write-off")
     cli("returns settle o1 1 --exchange --sku 2:kettle")
     cli("orders cancel o1-R1")
-    drive(shop, shop.is_idle, woken=True)
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
     assert "1 x kettle, refund EUR 30.00" in cli("returns resolve-cancelled o1-R1 --refund").output
 
 

@@ -1,4 +1,4 @@
-"""Shop exports through the CLI and against a real database."""
+"""Test submitting order exports from shop platforms through the CLI, on a real database."""
 
 import json
 from pathlib import Path

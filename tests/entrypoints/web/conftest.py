@@ -1,4 +1,4 @@
-"""Fixtures that run the `web` role in a thread, with a real database, a real port and a fake Stripe."""
+"""Fixtures that run the web server in a thread, with a real database, a real port and a fake Stripe."""
 
 import json
 from collections.abc import Iterator

@@ -62,7 +62,7 @@ def price() -> int:
 
 
 def run_until(shop: PaidShop, condition: Callable[[], bool]) -> None:
-    drive(shop, lambda: condition() or bool(shop.store.dead_letters()), woken=True)
+    drive(shop, lambda: condition() or bool(shop.store.dead_letters()), wake_ready_jobs=True)
     assert not shop.store.dead_letters()
 
 
@@ -153,7 +153,7 @@ def test_late_refund_failure_is_recorded_once(shop: PaidShop, stripe_account: St
     stripe_account.advance_clock(days=4)
     stripe_account.get("refunds")
     deliver(web, stripe_account)
-    drive(shop, lambda: "RefundBounced" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "RefundBounced" in shop.event_types("o1"), wake_ready_jobs=True)
     [refund] = shop.view("o1").payment.refunds.values()
     assert {(share.state, share.code) for share in refund.shares.values()} == {("bounced", "expired_or_canceled_card")}
     assert shop.event_types("o1").count("RefundBounced") == 1

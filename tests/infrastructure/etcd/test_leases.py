@@ -65,10 +65,10 @@ def table(client: Etcd, fake_time: FakeTime, module_database: str) -> EtcdLeases
 
 
 @pytest.fixture
-def vanish(table: EtcdLeases, client: Etcd) -> CrashOwner:
+def crash_owner(table: EtcdLeases, client: Etcd) -> CrashOwner:
     """Provide a function that expires the leases of one owner only."""
 
-    def vanish(holder: LeaseOwner) -> None:
+    def crash_owner(holder: LeaseOwner) -> None:
         [name] = [
             json.loads(entry.value)["name"] for entry in client.get(client.key("holders", f"{holder.id:x}")).entries
         ]
@@ -77,7 +77,7 @@ def vanish(table: EtcdLeases, client: Etcd) -> CrashOwner:
             if json.loads(entry.value)["holder"] == name:
                 client.revoke(entry.lease)
 
-    return vanish
+    return crash_owner
 
 
 @pytest.fixture
@@ -123,12 +123,12 @@ def test_lease_expires_by_the_etcd_clock(table: EtcdLeases) -> None:
 
 
 def test_lease_cannot_be_acquired_during_a_guarded_transaction(
-    table: EtcdLeases, write: FencedWrite, vanish: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
+    table: EtcdLeases, write: FencedWrite, crash_owner: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
 ) -> None:
     grant = acquire(table, holder)
 
     def expire_and_compete() -> None:
-        vanish(holder)
+        crash_owner(holder)
         assert table.acquire("thing", rival, TTL) is None
         assert table.rows() == []
 

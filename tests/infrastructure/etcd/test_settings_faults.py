@@ -1,4 +1,4 @@
-"""Tests that settings in etcd stay linearizable when members are killed, frozen or partitioned (P36, K29)."""
+"""Tests that settings in etcd stay linearizable when members are killed, frozen or partitioned."""
 
 import sys
 import threading

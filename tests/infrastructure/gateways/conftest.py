@@ -1,4 +1,4 @@
-"""Keep adapter tests away from the proxy of the machine that runs them."""
+"""Make the adapter tests ignore the machine's HTTP proxy settings."""
 
 import os
 

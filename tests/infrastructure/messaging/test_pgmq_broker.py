@@ -73,7 +73,7 @@ class TestPoisonMessages(PoisonMessageContract):
         return connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=60))
 
     @pytest.fixture
-    def hasten(self, database: str) -> Callable[[str], None]:
+    def redeliver_now(self, database: str) -> Callable[[str], None]:
         def make_visible(queue: str) -> None:
             run(database, sql.SQL("UPDATE {} SET vt = now()").format(sql.Identifier("pgmq", f"q_{queue}")))
 

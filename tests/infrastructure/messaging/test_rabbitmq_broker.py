@@ -54,7 +54,7 @@ class TestPoisonMessages(PoisonMessageContract):
         return connect(replace(settings_for(rabbitmq), confirm_timeout_s=10.0, io_timeout_s=10.0, heartbeat_s=10))
 
     @pytest.fixture
-    def hasten(self) -> Callable[[str], None]:
+    def redeliver_now(self) -> Callable[[str], None]:
         return lambda _queue: None  # RabbitMQ redelivers as soon as the connection closes
 
 

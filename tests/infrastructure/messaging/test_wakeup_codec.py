@@ -1,4 +1,4 @@
-"""Tests for encoding and strictly decoding wake-up messages."""
+"""Tests for encoding and strictly decoding the broker messages that notify workers of ready jobs."""
 
 import pytest
 from hypothesis import given

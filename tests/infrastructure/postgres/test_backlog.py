@@ -39,20 +39,20 @@ def test_empty_job_queue_has_no_backlog(connection: psycopg.Connection[Any]) -> 
     assert backlog(connection) == (0, 0)
 
 
-def test_due_runs_are_counted_by_step(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
+def test_due_jobs_are_counted_by_step(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
     enqueue(store, run_key("o1", Step.LABEL), run_key("o2", Step.LABEL), run_key("o3", Step.CAPTURE))
     assert backlog(connection) == (3, 3)
     assert backlog(connection, Step.LABEL) == (2, 2)
     assert backlog(connection, Step.VOID) == (0, 0)
 
 
-def test_claimed_run_counts_as_load_but_not_backlog(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
+def test_claimed_job_counts_as_load_but_not_backlog(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
     enqueue(store, run_key("o1"), run_key("o2"))
     claim(store, run_key("o1"), store.register("w", A_MINUTE))
     assert backlog(connection) == (1, 2)
 
 
-def test_future_runs_are_not_counted(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
+def test_future_jobs_are_not_counted(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
     now = store.now()
     enqueue(store, run_key("soon"), due=now + timedelta(seconds=5))
     enqueue(store, run_key("later"), due=now + A_MINUTE)
@@ -61,7 +61,7 @@ def test_future_runs_are_not_counted(store: PostgresStore, connection: psycopg.C
     assert backlog(connection) == (1, 1)
 
 
-def test_unclaimed_run_stays_in_the_backlog_after_its_wakeup(
+def test_unclaimed_job_stays_in_the_backlog_after_its_wakeup(
     store: PostgresStore, connection: psycopg.Connection[Any]
 ) -> None:
     enqueue(store, run_key("o1"), due=AT)

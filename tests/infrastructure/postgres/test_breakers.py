@@ -16,7 +16,7 @@ from tests.contracts import breakers
 
 
 @pytest.fixture
-def board(database: str) -> Iterator[PostgresBreakers]:
+def breaker_store(database: str) -> Iterator[PostgresBreakers]:
     pool = Database(database, size=8)
     yield PostgresBreakers(pool)
     pool.close()
@@ -30,29 +30,31 @@ class TestFleet(breakers.SharedBreakerContract):
     """Runs the contract against PostgreSQL."""
 
 
-def test_waiting_count_includes_only_due_unclaimed_runs_of_the_steps(board: PostgresBreakers, database: str) -> None:
+def test_waiting_count_includes_only_due_unclaimed_jobs_of_the_steps(
+    breaker_store: PostgresBreakers, database: str
+) -> None:
     store = PostgresStore(database)
     later = store.now() + timedelta(hours=1)
     wants = [DesiredRun(RunKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
     store.enqueue_missing([*wants, DesiredRun(RunKey("o-1", Step.VOID), later), DesiredRun(RunKey("o-1", Step.NOTIFY))])
     store.claim(["o-0"], [Step.CAPTURE], store.register("w", timedelta(seconds=30)))
-    assert board.count_waiting([Step.CAPTURE, Step.VOID], 100) == 4
-    assert board.count_waiting([Step.CAPTURE, Step.VOID], 2) == 2
+    assert breaker_store.count_waiting([Step.CAPTURE, Step.VOID], 100) == 4
+    assert breaker_store.count_waiting([Step.CAPTURE, Step.VOID], 2) == 2
     store.close()
 
 
 @pytest.mark.parametrize("statement", ["UPDATE breaker_transitions SET why = ''", "DELETE FROM breaker_transitions"])
-def test_transition_log_is_append_only(board: PostgresBreakers, database: str, statement: str) -> None:
+def test_transition_log_is_append_only(breaker_store: PostgresBreakers, database: str, statement: str) -> None:
     changed = Changed(before=State.CLOSED, after=State.OPEN, why="x")
-    board.compare_and_set(breakers.FULL_BREAKER, [changed], process="w")
+    breaker_store.compare_and_set(breakers.FULL_BREAKER, [changed], process="w")
     with psycopg.connect(database) as connection, pytest.raises(psycopg.errors.InsufficientPrivilege):
         connection.execute(statement)
 
 
-def test_old_call_counts_are_deleted(board: PostgresBreakers, database: str) -> None:
-    slot = int(board.read()[0].timestamp() // 2)
-    board.add_call_counts({("payment", slot - 5000): 1}, slot_s=2.0)
-    board.add_call_counts({("payment", slot): 1}, slot_s=2.0)
+def test_old_call_counts_are_deleted(breaker_store: PostgresBreakers, database: str) -> None:
+    slot = int(breaker_store.read()[0].timestamp() // 2)
+    breaker_store.add_call_counts({("payment", slot - 5000): 1}, slot_s=2.0)
+    breaker_store.add_call_counts({("payment", slot): 1}, slot_s=2.0)
     with psycopg.connect(database) as connection:
         rows = connection.execute("SELECT slot FROM breaker_calls").fetchall()
     assert rows == [(slot,)]

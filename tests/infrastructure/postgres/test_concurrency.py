@@ -320,7 +320,7 @@ def test_new_stock_for_the_same_orders_in_any_order_never_deadlocks(store: Postg
     in_threads(4, expedite)
 
 
-def test_runs_are_orphaned_as_soon_as_their_owner_disconnects(database: str, store: PostgresStore) -> None:
+def test_jobs_are_orphaned_as_soon_as_their_owner_disconnects(database: str, store: PostgresStore) -> None:
     enqueue(store, run_key())
     with closing(PostgresStore(database)) as gone:
         holder = gone.register("worker", HOUR)
@@ -331,7 +331,7 @@ def test_runs_are_orphaned_as_soon_as_their_owner_disconnects(database: str, sto
 
 
 @pytest.mark.parametrize(("ending", "outcome"), [("COMMIT", "fenced"), ("ROLLBACK", "appended")])
-def test_completing_a_run_waits_for_a_concurrent_takeover(
+def test_completing_a_job_waits_for_a_concurrent_takeover(
     database: str, store: PostgresStore, ending: str, outcome: str
 ) -> None:
     enqueue(store, run_key())

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts import event_store, job_queue, poison_runs, run_disposition, stock, transactions
+from tests.contracts import event_store, job_queue, job_results, poison_jobs, stock, transactions
 from tests.contracts.store_helpers import Advance
 from tests.infrastructure.postgres.stores import age
 
@@ -43,7 +43,7 @@ class TestClaiming(job_queue.ClaimingContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestRunCompletion(run_disposition.RunDispositionContract):
+class TestJobResults(job_results.JobResultContract):
     """Runs the contract against PostgreSQL."""
 
 
@@ -55,11 +55,11 @@ class TestLeaseOwners(job_queue.WorkerLeaseContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestPoisonRuns(poison_runs.PoisonRunContract):
+class TestPoisonJobs(poison_jobs.PoisonJobContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestRepair(poison_runs.RebuildContract):
+class TestRepair(poison_jobs.RebuildContract):
     """Runs the contract against PostgreSQL."""
 
 

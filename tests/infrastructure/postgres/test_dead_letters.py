@@ -37,7 +37,7 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 
 @pytest.fixture
-def letters(store: PostgresStore) -> DeadLetterStore:
+def dead_letter_store(store: PostgresStore) -> DeadLetterStore:
     return make_dead_letter_store(store)
 
 
@@ -64,7 +64,7 @@ def test_normalized_reasons_still_distinguish_causes() -> None:
     assert group_of("label", "HTTP 503 at 1") == group_of("label", "HTTP 503 at 2") != group_of("void", "HTTP 503 at 2")
 
 
-def test_dead_letter_list_uses_the_state_index(database: str, letters: DeadLetterStore) -> None:
+def test_dead_letter_list_uses_the_state_index(database: str, dead_letter_store: DeadLetterStore) -> None:
     with psycopg.connect(database) as connection:
         connection.execute(
             "INSERT INTO dead_letters (kind, reason, origin, body_sha256)"
@@ -78,15 +78,15 @@ def test_dead_letter_list_uses_the_state_index(database: str, letters: DeadLette
             "EXPLAIN SELECT id FROM dead_letters WHERE state = ANY ('{open}') AND id > 5 ORDER BY id LIMIT 100"
         ).fetchall()
     assert "dead_letters_state" in str(plan)
-    [group] = letters.groups(Filter())
+    [group] = dead_letter_store.groups(Filter())
     assert group.letters == 20_000
-    assert len(letters.page(Filter((FilterTerm("state", ("open",)),)), limit=100)) == 11
+    assert len(dead_letter_store.page(Filter((FilterTerm("state", ("open",)),)), limit=100)) == 11
 
 
 def test_each_message_is_encrypted_with_its_own_key(database: str, store: PostgresStore) -> None:
-    letters = make_dead_letter_store(store)
+    dead_letter_store = make_dead_letter_store(store)
     secrets = b"Ada Lovelace", b"Ada Byron"
-    first, second = (letters.add(message(secret, headers={"x-customer": "c-77"})) for secret in secrets)
+    first, second = (dead_letter_store.add(message(secret, headers={"x-customer": "c-77"})) for secret in secrets)
     with psycopg.connect(database) as connection:
         rows = connection.execute("SELECT owner, body, d::text FROM dead_letters d ORDER BY id").fetchall()
     assert len({owner for owner, _, _ in rows}) == 2
@@ -97,33 +97,33 @@ def test_each_message_is_encrypted_with_its_own_key(database: str, store: Postgr
     assert (intact.body, intact.headers) == (b"Ada Byron", {"x-customer": "c-77"})
 
 
-def test_redelivered_message_reuses_its_key(database: str, letters: DeadLetterStore) -> None:
-    assert len({letters.add(message(copy_id=copy)) for copy in ("a", "b", "c")}) == 1
+def test_redelivered_message_reuses_its_key(database: str, dead_letter_store: DeadLetterStore) -> None:
+    assert len({dead_letter_store.add(message(copy_id=copy)) for copy in ("a", "b", "c")}) == 1
     with psycopg.connect(database) as connection:
         assert connection.execute("SELECT count(*) FROM person_keys WHERE owner <> 'index'").fetchone() == (1,)
 
 
 def test_unencrypted_dead_letters_can_be_read_and_copied(store: PostgresStore) -> None:
     letter_id = PostgresDeadLetters(store).add(message(b"{", headers={"content-type": "text/plain"}))
-    letters = make_dead_letter_store(store)
-    [legacy] = letters.get([letter_id])
+    dead_letter_store = make_dead_letter_store(store)
+    [legacy] = dead_letter_store.get([letter_id])
     assert (legacy.body, legacy.headers, legacy.owner) == (b"{", {"content-type": "text/plain"}, "")
-    with letters.transaction() as decision:
+    with dead_letter_store.transaction() as decision:
         note = Resolution(letter_id=letter_id, state=DeadLetterState.EDITED, by="ada", reason="comma")
         copy = decision.copy(legacy, b"{}", hashlib.sha256(b"{}").hexdigest(), note)
-    [edited] = letters.get([copy])
+    [edited] = dead_letter_store.get([copy])
     assert (edited.body, edited.headers, edited.noted_reason) == (b"{}", legacy.headers, "comma")
     assert edited.owner
 
 
 def test_operator_notes_are_stored_encrypted(database: str, store: PostgresStore) -> None:
-    letters, key_store = make_dead_letter_store(store), make_key_store(store)
-    letter_id = letters.add(message())
-    encrypted_note = key_store.encrypt_note(letters.get([letter_id])[0].owner, "Mrs Lovelace called")
-    with letters.transaction() as decision:
+    dead_letter_store, key_store = make_dead_letter_store(store), make_key_store(store)
+    letter_id = dead_letter_store.add(message())
+    encrypted_note = key_store.encrypt_note(dead_letter_store.get([letter_id])[0].owner, "Mrs Lovelace called")
+    with dead_letter_store.transaction() as decision:
         decision.resolve(
             [Resolution(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason=encrypted_note)]
         )
-    assert [letter.noted_reason for letter in letters.page(Filter())] == ["Mrs Lovelace called"]
+    assert [letter.noted_reason for letter in dead_letter_store.page(Filter())] == ["Mrs Lovelace called"]
     with psycopg.connect(database) as connection:
         assert "Lovelace" not in str(connection.execute("SELECT noted_reason FROM dead_letters").fetchall())

@@ -1,4 +1,4 @@
-"""Tests that queries for due runs do not scan runs scheduled for the future."""
+"""Tests that queries for due jobs do not scan jobs scheduled for the future."""
 
 from datetime import timedelta
 from typing import Any

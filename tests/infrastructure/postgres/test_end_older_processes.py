@@ -59,7 +59,7 @@ def test_an_older_process_cannot_hold_claim_or_register(
             attempt()
 
 
-def test_runs_of_an_older_process_become_due_when_its_lease_expires(
+def test_jobs_of_an_older_process_become_due_when_its_lease_expires(
     database: str, store: PostgresStore, holder: LeaseOwner
 ) -> None:
     with psycopg.connect(database) as connection:

@@ -56,7 +56,7 @@ def write(database: str, table: PostgresLeases) -> FencedWrite:
     return write
 
 
-holder, rival, vanish = leases.holder, leases.rival, leases.vanish
+holder, rival, crash_owner = leases.holder, leases.rival, leases.crash_owner
 
 
 class TestAcquisition(leases.AcquisitionContract):

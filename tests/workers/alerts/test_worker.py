@@ -106,12 +106,12 @@ def test_worker_runs_until_stopped(database: str) -> None:
     settings = {"database_url": database, "mail_service": f"smtp://{CLOSED_ADDRESS}", "mail_from": "a@b.example"}
     with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
         with running(
-            lambda pulse: AlertWorker(
+            lambda heartbeat: AlertWorker(
                 runtime.alerts,
                 runtime.coordination.leases,
                 hour=runtime.settings.alert_hour,
                 run_scan=scan,
-                heartbeat=pulse,
+                heartbeat=heartbeat,
             )
         ) as heartbeats:
             await_that(lambda: heartbeats.last() is True)

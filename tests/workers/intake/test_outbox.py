@@ -1,4 +1,4 @@
-"""Transactional submit, from the application's own database to the event store."""
+"""Test the transactional outbox, which moves orders from the shop's own database to the event store."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Tests that multiple relays send one wake-up per due run, even when leases fail."""
+"""Tests that multiple relay processes notify workers once per due job, even when leases fail."""
 
 from datetime import timedelta
 

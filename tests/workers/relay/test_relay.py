@@ -1,4 +1,4 @@
-"""Tests that the relay sends a wake-up for every due run without flooding the broker."""
+"""Tests that the relay process notifies workers of every due job without flooding the broker."""
 
 import threading
 from collections.abc import Callable, Iterable
@@ -79,7 +79,7 @@ def test_sends_wakeup_for_due_timer(shop: PostgresShop) -> None:
 
 
 @pytest.mark.parametrize("how", ["owner row deleted", "lease expired", "liveness lock lost"])
-def test_sends_wakeups_for_runs_of_dead_worker(shop: PostgresShop, how: str) -> None:
+def test_sends_wakeups_for_jobs_of_dead_worker(shop: PostgresShop, how: str) -> None:
     shop.place("o1")
     holder = shop.store.register("doomed", HOUR)
     shop.store.claim(["o1"], list(Step), holder)
@@ -203,7 +203,7 @@ def test_empty_batch_does_not_contact_broker() -> None:
     assert logs == []
 
 
-def test_sleeps_until_next_run_is_due(shop: PostgresShop) -> None:
+def test_sleeps_until_next_job_is_due(shop: PostgresShop) -> None:
     instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener())
     assert instance._next_pause_s() == MAX_SLEEP_S, "there is nothing to do"
     shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
@@ -214,7 +214,7 @@ def test_sleeps_until_next_run_is_due(shop: PostgresShop) -> None:
     assert instance._next_pause_s() < 0.01, "something is due"
 
 
-def test_keeps_polling_while_a_run_is_claimed(shop: PostgresShop) -> None:
+def test_keeps_polling_while_a_job_is_claimed(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
     assert (

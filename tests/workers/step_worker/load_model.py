@@ -1,4 +1,4 @@
-"""A virtual-time model of workers with adaptive limits and an endless backlog that share one external service."""
+"""Simulate workers with adaptive concurrency limits that share one external service and never run out of jobs."""
 
 from collections import Counter
 from dataclasses import dataclass, field

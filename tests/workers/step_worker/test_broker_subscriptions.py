@@ -34,7 +34,7 @@ def consumer() -> FakeConsumer:
 
 
 def worker_of(shop: PostgresShop, consumer: FakeConsumer, breakers: FakeBreakers) -> StepWorker:
-    return shop.worker(steps=STEPS, breakers=breakers, frames=WakeUpQueues(consumer, STEPS, "q.{}".format))
+    return shop.worker(steps=STEPS, breakers=breakers, wakeups=WakeUpQueues(consumer, STEPS, "q.{}".format))
 
 
 def pause(worker: StepWorker, *steps: Step) -> None:

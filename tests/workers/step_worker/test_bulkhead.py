@@ -42,7 +42,7 @@ def test_local_steps_need_no_slot() -> None:
     assert Bulkhead(runs, 10).take(Step.ALLOCATE)
 
 
-def test_finishing_run_frees_slot_for_next_step() -> None:
+def test_finishing_job_frees_slot_for_next_step() -> None:
     runs = ClaimedJobs()
     run = Run(RunKey("o1", Step.LABEL), 1, 1)
     runs.hold(run)

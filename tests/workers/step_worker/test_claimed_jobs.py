@@ -1,4 +1,4 @@
-"""Tests of how a worker tracks claimed runs and orders their queued inputs."""
+"""Tests of how a worker tracks its claimed jobs, and in which sequence it processes their queued inputs."""
 
 import pytest
 
@@ -50,7 +50,7 @@ def test_response_for_stale_claim_is_discarded(in_flight: ClaimedJobs, epoch: in
     assert "stranger" not in in_flight.waiting
 
 
-def test_drop_removes_all_runs_of_order(in_flight: ClaimedJobs) -> None:
+def test_drop_removes_all_jobs_of_order(in_flight: ClaimedJobs) -> None:
     in_flight.hold(run("o1", Step.NOTIFY))
     dropped = in_flight.drop("o1")
     assert {tracked.key.step for tracked in dropped} == {Step.RISK, Step.NOTIFY}
@@ -58,14 +58,14 @@ def test_drop_removes_all_runs_of_order(in_flight: ClaimedJobs) -> None:
     assert list(in_flight.waiting) == ["o2", "o3"]
 
 
-def test_dropping_unstarted_runs_keeps_responses(in_flight: ClaimedJobs) -> None:
+def test_dropping_unstarted_jobs_keeps_responses(in_flight: ClaimedJobs) -> None:
     in_flight.take(1)
     in_flight.add_response(run("o1"), Transient("later"))
     in_flight.drop_unstarted()
     assert (list(in_flight.held), list(in_flight.waiting)) == ([run("o1").key], ["o1"])
 
 
-def test_runs_are_counted_per_service(in_flight: ClaimedJobs) -> None:
+def test_jobs_are_counted_per_service(in_flight: ClaimedJobs) -> None:
     in_flight.hold(run("o1"))
     in_flight.begin([run("o1", Step.LABEL), run("o1", Step.ALLOCATE)])
     assert in_flight.jobs_by_service == {"risk": 3, "carrier": 1}

@@ -1,4 +1,4 @@
-"""Tests that adaptive limits control the call pools, and that settings and adapters select them."""
+"""Test that adaptive concurrency limits resize a worker's call pools, as configured by settings and adapters."""
 
 from contextlib import ExitStack
 from queue import SimpleQueue

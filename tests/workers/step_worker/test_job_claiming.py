@@ -1,4 +1,4 @@
-"""Tests of how a worker claims runs when grants or capacity are limited."""
+"""Tests of how a worker claims jobs when circuit breakers, rate limits or its own capacity restrict calls."""
 
 from collections import Counter
 from datetime import timedelta
@@ -93,7 +93,7 @@ def test_grants_are_distributed_round_robin_over_steps(worker: Worker) -> None:
     assert worker.poll(10) == {"authorize": 20, "capture": 20}
 
 
-def test_round_robin_skips_steps_without_runs(worker: Worker) -> None:
+def test_round_robin_skips_steps_without_jobs(worker: Worker) -> None:
     worker.want(Step.AUTHORIZE, 100)
     worker.want(Step.VOID, 2)
     assert worker.poll(5) == {"authorize": 18, "void": 2}
@@ -130,7 +130,7 @@ def test_claims_stop_at_the_job_limit_of_a_service(worker: Worker) -> None:
     assert worker.poll(50) == {"label": 10}
 
 
-def test_stale_wakeup_is_acknowledged_and_run_stays_ready() -> None:
+def test_stale_wakeup_is_acknowledged_and_job_stays_ready() -> None:
     small, acks = Worker(in_flight=2), list[str]()
     small.want(Step.LABEL, 10)
     while small.claims._bulkhead().free > 0:
@@ -145,7 +145,7 @@ def test_stale_wakeup_is_acknowledged_and_run_stays_ready() -> None:
     assert [run.state for run in small.store.runs("risk-000")] == ["ready"]
 
 
-def test_wakeup_without_runs_is_acknowledged_and_reported(worker: Worker) -> None:
+def test_wakeup_without_jobs_is_acknowledged_and_reported(worker: Worker) -> None:
     callbacks = list[str]()
     worker.want(Step.RISK, 1)
     for order_id in ("risk-000", "unknown-order"):

@@ -167,7 +167,7 @@ def test_results_under_lost_lease_are_not_written(shop: PostgresShop) -> None:
     assert shop.event_types("o1").count("RiskAssessed") == 1
 
 
-def test_shutdown_finishes_active_calls_and_releases_other_runs(
+def test_shutdown_finishes_active_calls_and_releases_other_jobs(
     shop: PostgresShop,
 ) -> None:
     orders = [f"o{number}" for number in range(6)]
@@ -246,7 +246,7 @@ def test_worker_backs_off_while_store_is_unavailable(shop: PostgresShop) -> None
     assert {entry["log_level"] for entry in logs if entry["event"] == "store unavailable"} == {"warning"}
 
 
-def test_shutdown_does_not_start_claimed_runs(shop: PostgresShop) -> None:
+def test_shutdown_does_not_start_claimed_jobs(shop: PostgresShop) -> None:
     shop.place("o1")
     first = shop.worker(steps=frozenset({Step.RISK}))
     shop.wake(first, "o1")

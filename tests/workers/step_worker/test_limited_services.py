@@ -92,7 +92,7 @@ def test_worker_refreshes_breakers_before_claiming(shop: PostgresShop) -> None:
     assert rows(shop, Step.RISK) == [("ready", 0, None)]
 
 
-def test_grants_claim_oldest_runs_and_surplus_is_returned(
+def test_grants_claim_oldest_jobs_and_surplus_is_returned(
     shop: PostgresShop,
 ) -> None:
     breakers = FakeBreakers("risk", grants=2)
@@ -111,7 +111,7 @@ def test_grants_claim_oldest_runs_and_surplus_is_returned(
     assert (len(shop.world.calls), breakers.returned) == (3, 4)
 
 
-def test_run_rejected_by_breaker_is_parked_without_using_an_attempt(shop: PostgresShop) -> None:
+def test_job_rejected_by_breaker_is_parked_without_using_an_attempt(shop: PostgresShop) -> None:
     shop.place("o1")
     breakers = FakeBreakers()
     breakers.rejecting = {"risk"}
@@ -162,7 +162,7 @@ def test_failure_under_configured_rate_limit_uses_an_attempt(shop: PostgresShop)
     assert rows(shop, Step.RISK) == [("ready", 1, None)]
 
 
-def test_retry_after_delays_run_without_using_an_attempt(shop: PostgresShop) -> None:
+def test_retry_after_delays_job_without_using_an_attempt(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [RateLimited("429", retry_after_s=600.0)]

@@ -1,4 +1,4 @@
-"""Tests that poison runs (jobs that crash the worker) are identified, isolated and eventually dead-lettered."""
+"""Tests that jobs that crash the worker are identified, isolated and eventually dead-lettered."""
 
 import os
 import signal
@@ -33,7 +33,7 @@ def crash(shop: PostgresShop, *orders: str, times: int = 2) -> None:
         expedite_runs(shop)
 
 
-def test_suspected_run_waits_for_in_flight_runs_to_finish(shop: PostgresShop) -> None:
+def test_suspected_job_waits_for_in_flight_jobs_to_finish(shop: PostgresShop) -> None:
     shop.place("good")
     worker = shop.worker(threads=1, sweep=NO_DELAY, steps=frozenset({Step.RISK}))
     calling, unblock = threading.Event(), threading.Event()
@@ -57,7 +57,7 @@ def test_suspected_run_waits_for_in_flight_runs_to_finish(shop: PostgresShop) ->
         await_that(lambda: "RiskAssessed" in shop.event_types("late"), "normal work resumes")
 
 
-def test_suspected_runs_execute_one_at_a_time(shop: PostgresShop) -> None:
+def test_suspected_jobs_execute_one_at_a_time(shop: PostgresShop) -> None:
     shop.place("s1", "s2", "s3", "other")
     crash(shop, "s1", "s2", "s3")
     worker = shop.worker(sweep=NO_DELAY, steps=frozenset({Step.RISK}))
@@ -72,7 +72,7 @@ def test_suspected_runs_execute_one_at_a_time(shop: PostgresShop) -> None:
     assert {len(held) for held in snapshots if held & {"s1", "s2", "s3"}} <= {0, 1}
 
 
-def test_suspected_run_probes_breaker_when_no_other_run_waits(shop: PostgresShop) -> None:
+def test_suspected_job_probes_breaker_when_no_other_job_waits(shop: PostgresShop) -> None:
     shop.place("bad")
     crash(shop, "bad")
     breakers = FakeBreakers("risk")
@@ -96,7 +96,7 @@ def test_crash_count_resets_when_worker_survives(shop: PostgresShop) -> None:
     assert (row.crashes, row.attempts) == (0, 1)
 
 
-def test_run_is_dead_lettered_after_too_many_crashes(shop: PostgresShop) -> None:
+def test_job_is_dead_lettered_after_too_many_crashes(shop: PostgresShop) -> None:
     shop.place("s1")
     crash(shop, "s1", times=MAX_CRASHES + 1)
     drive(shop, lambda: bool(shop.store.dead_letters()), shop.worker(sweep=NO_DELAY))
@@ -159,7 +159,7 @@ def _take_over(shop: PostgresShop, process: "subprocess.Popen[str]", order_id: s
     owner = "SELECT h.name FROM holders h JOIN step_runs r ON r.holder = h.id WHERE r.order_id = %s"
     await_that(lambda: bool(shop.store.sql(owner, order_id)), "a worker claims the order")
     [(name,)] = shop.store.sql(owner, order_id)
-    relay = Relay(shop.store, shop.announce, lambda _step: None)
+    relay = Relay(shop.store, shop.send_wakeups, lambda _step: None)
     relay_thread = threading.Thread(target=relay.run)
     relay_thread.start()
     os.kill(int(name.removeprefix("doomed ")), signal.SIGKILL)
@@ -171,7 +171,7 @@ def _take_over(shop: PostgresShop, process: "subprocess.Popen[str]", order_id: s
     return elapsed_s
 
 
-def test_run_that_crashes_dead_lettering_is_quarantined_without_loading(shop: PostgresShop) -> None:
+def test_job_that_crashes_dead_lettering_is_quarantined_without_loading(shop: PostgresShop) -> None:
     shop.place("bad", "good")
     shop.store.sql(f"UPDATE step_runs SET crashes = {MAX_CRASHES + 4}, {MAKE_OVERDUE} WHERE order_id = 'bad'")
     worker = shop.worker(sweep=NO_DELAY)

@@ -1,4 +1,4 @@
-"""Property test: under random faults all orders close, each parcel is captured once, and no stock or run is lost.
+"""Property test: under random faults all orders close, each parcel is captured once, and no stock or job is lost.
 
 Hypothesis chooses which store and gateway calls fail, and how. Two workers and the relay alternate on an in-memory
 store whose clock advances one second per iteration.
@@ -70,7 +70,7 @@ def test_all_orders_complete_under_random_faults(
     shop.store.faults.queued |= {name: list(faults) for name, faults in store.items()}
     shop.world.fault_codes = {kind: list(faults) for kind, faults in world.items()}
     workers = _workers(shop, batch, divided)
-    shop.announce([("risk", order_id) for order_id in ORDERS])
+    shop.send_wakeups([("risk", order_id) for order_id in ORDERS])
     pending = loop_until(lambda: shop.is_idle() and shop.closed(*ORDERS))
     while pending():
         shop.relay.poll()

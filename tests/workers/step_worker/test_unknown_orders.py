@@ -1,4 +1,4 @@
-"""Tests of wake-up messages that refer to nonexistent orders."""
+"""Tests of how a worker handles broker messages that refer to nonexistent orders."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

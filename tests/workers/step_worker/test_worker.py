@@ -75,7 +75,7 @@ def test_response_during_hold_is_recorded_and_order_waits_for_release(
     assert shop.world.captures() == {"o1+1": 1}
 
 
-def test_fenced_worker_writes_nothing_and_releases_runs(shop: PostgresShop) -> None:
+def test_fenced_worker_writes_nothing_and_releases_jobs(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -95,7 +95,7 @@ def test_fenced_worker_writes_nothing_and_releases_runs(shop: PostgresShop) -> N
 @pytest.mark.parametrize("name", STORE_METHODS)
 @pytest.mark.parametrize("when", [BEFORE, AFTER])
 @pytest.mark.parametrize("nth", range(3))
-def test_lost_store_response_causes_no_duplicate_effect_or_leaked_run(
+def test_lost_store_response_causes_no_duplicate_effect_or_leaked_job(
     shop: PostgresShop, name: str, when: str, nth: int
 ) -> None:
     shop.receive("cup")
@@ -155,7 +155,7 @@ def test_unreachable_service_uses_no_attempts(shop: PostgresShop) -> None:
     assert shop.store.dead_letters() == []
 
 
-def test_run_is_dead_lettered_after_last_attempt(
+def test_job_is_dead_lettered_after_last_attempt(
     shop: PostgresShop,
 ) -> None:
     shop.place("o1")
@@ -224,7 +224,7 @@ def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -
     assert shop.event_types("o1")[-2:] == ["OutcomeUnknown", "StepFailed"]
 
 
-def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresShop) -> None:
+def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresShop) -> None:
     shop.store.enqueue_missing([DesiredRun(RunKey("nobody", Step.LABEL, 1))])
     shop.wake(shop.worker(), "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
@@ -274,7 +274,7 @@ def test_wakeups_during_store_outage_are_acknowledged_afterwards(shop: PostgresS
     drive(shop, lambda: sorted(shop.settled) == orders)
 
 
-def test_sweep_finds_runs_without_wakeup(shop: PostgresShop) -> None:
+def test_sweep_finds_jobs_without_wakeup(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -305,10 +305,10 @@ class DisconnectableWakeUps(UnfilteredWakeUps):
         return not self.disconnected
 
 
-def test_disconnected_worker_claims_runs_marked_as_woken(shop: PostgresShop) -> None:
+def test_disconnected_worker_claims_jobs_marked_as_woken(shop: PostgresShop) -> None:
     shop.place("o1")
     wakeups = DisconnectableWakeUps()
-    worker = shop.worker(sweep=timedelta(0), frames=wakeups)
+    worker = shop.worker(sweep=timedelta(0), wakeups=wakeups)
     step_once(worker)
     assert worker.counters.swept == 0
     wakeups.disconnected = True

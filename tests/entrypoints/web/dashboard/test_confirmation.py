@@ -19,7 +19,7 @@ def refunds(shop):
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: shop.closed("o1"), woken=True)
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     return lambda: [refund.amount() for refund in shop.view("o1").payment.refunds.values()]
 
 

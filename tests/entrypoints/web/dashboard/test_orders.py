@@ -133,7 +133,7 @@ def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, databas
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: "Captured" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "Captured" in shop.event_types("o1"), wake_ready_jobs=True)
     assert "Parcel 1 was lost." in admin.follow(admin.submit("/order/o1", "/parcel/1/o1", outcome="lost"))
     assert last_event(shop, "o1", "Undelivered").fate == "lost"
     catch_up(database)
@@ -157,7 +157,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: shop.closed("o1"), woken=True)
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     page = admin.page("/order/o1").text
     assert "Finished (" in page
     assert "took " in page
@@ -192,7 +192,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), wake_ready_jobs=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
     assert "Recorded as paid elsewhere. Effect: Mark as paid elsewhere and settle EUR 44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")

@@ -18,7 +18,7 @@ def delivered(shop):
     shop.receive("cup", 3)
     shop.place_lines("o1", OrderLine(number=1, sku="cup", quantity=3, amount=3000))
     shop.worker()
-    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), woken=True)
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
 
 
 def text(response):
@@ -68,7 +68,7 @@ def test_a_reshipment_asks_about_earlier_refunds_and_can_be_refunded_after_cance
     admin.follow(admin.confirm(review))
     assert shop.view("o1-R1").order.placed.country == "AT"
     shop.handler.execute(commands.CancelOrder("o1-R1"), actor="staff")
-    drive(shop, lambda: shop.closed("o1-R1"), woken=True)
+    drive(shop, lambda: shop.closed("o1-R1"), wake_ready_jobs=True)
     assert "refund EUR 20.00" in admin.follow(
         admin.submit("/order/o1-R1", "/resolve-replacement/", resolution="refund")
     )
@@ -88,7 +88,7 @@ def test_reports_list_returned_units_and_link_replacements(shop, admin):
         commands.ResolveParcel("o1", problem="damaged", resolution="replace", skus={1: "pot"}),
     ):
         shop.handler.execute(command, actor="staff")
-    drive(shop, lambda: shop.closed("o1-R2"), woken=True)
+    drive(shop, lambda: shop.closed("o1-R2"), wake_ready_jobs=True)
     assert report("returns", "action", "quantity", "refund", "fee", "replacement_id") == [
         ("requested", "2", "0.00", "0.00", ""),
         ("written_off", "2", "0.00", "0.00", ""),

@@ -32,7 +32,7 @@ def submit(shop, until="PickAccepted", **changes):
     placed = to_placed(parse_order(json.dumps(ORDER | changes).encode()), datetime.now(UTC))
     shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
     shop.worker(warehouses=(Warehouse(id="north"), Warehouse(id="store")))
-    drive(shop, lambda: until in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: until in shop.event_types("o1"), wake_ready_jobs=True)
 
 
 def execute(shop, command):
@@ -49,14 +49,14 @@ def test_a_pickup_order_gets_no_label_and_is_charged_when_collected(shop, databa
     dashboard = make_dashboard()
     staff = Browser(dashboard).open_startup_link(dashboard)
     assert "is ready for pickup" in staff.follow(staff.submit("/warehouse", "/ready/1/o1"))
-    drive(shop, lambda: "StepSucceeded" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "StepSucceeded" in shop.event_types("o1"), wake_ready_jobs=True)
     catch_up(database)
     assert "Waiting for the customer to collect parcel 1" in staff.page("/order/o1").text
     assert "Collect by" in staff.page("/warehouse").text
     assert shop.world.captures() == {}
 
     assert "was collected" in staff.follow(staff.submit("/warehouse", "/collected/1/o1"))
-    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), woken=True)
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
     assert shop.world.captures() == {"o1+1": 1}
     assert shop.stock().on_hand == 3
     assert emails(shop) == ["ready_for_pickup"]
@@ -69,9 +69,9 @@ def test_a_held_order_cannot_be_collected_until_it_is_released(shop):
     execute(shop, commands.HoldOrder)
     with pytest.raises(CommandRefused, match="must not be given to the customer"):
         execute(shop, commands.MarkCollected)
-    drive(shop, lambda: "PickWithdrawn" in shop.event_types("o1"), woken=True)
+    drive(shop, lambda: "PickWithdrawn" in shop.event_types("o1"), wake_ready_jobs=True)
     execute(shop, commands.ReleaseOrder)
-    drive(shop, lambda: shop.view("o1").fulfillments[1].picking, woken=True)
+    drive(shop, lambda: shop.view("o1").fulfillments[1].picking, wake_ready_jobs=True)
     assert execute(shop, commands.MarkCollected).status is Status.APPLIED
 
 
@@ -79,7 +79,7 @@ def test_cancelling_an_uncollected_order_releases_its_payment_and_stock(shop):
     submit(shop)
     execute(shop, commands.MarkReadyForPickup)
     execute(shop, commands.CancelOrder)
-    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), woken=True)
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
     assert "Voided" in shop.event_types("o1")
     assert (shop.stock().on_hand, shop.stock().allocated) == (5, 0)
     assert emails(shop) == ["order_cancelled"]

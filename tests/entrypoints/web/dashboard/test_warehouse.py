@@ -22,7 +22,7 @@ def packer(shop: PostgresShop, database: str, make_dashboard: Callable[..., Any]
     shop.receive("pot")
     shop.place("o1", "o2", note="ring twice")
     shop.worker()
-    drive(shop, lambda: all(picking(shop, order_id) for order_id in ("o1", "o2")), woken=True)
+    drive(shop, lambda: all(picking(shop, order_id) for order_id in ("o1", "o2")), wake_ready_jobs=True)
     catch_up(database)
     dashboard = make_dashboard(warehouse_service="manual")
     return Browser(dashboard).open_startup_link(dashboard)
@@ -41,7 +41,7 @@ def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dash
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: bool(shop.view("o1").order.holds), woken=True)
+    drive(shop, lambda: bool(shop.view("o1").order.holds), wake_ready_jobs=True)
     catch_up(database)
     dashboard = make_dashboard()
     browser = Browser(dashboard).open_startup_link(dashboard)
@@ -50,7 +50,7 @@ def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dash
         assert browser.submit("/order/o1", "/label-details/1/o1", **invalid).status_code == 409
     values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt"}
     assert "were saved" in browser.follow(browser.submit("/order/o1", "/label-details/1/o1", **values))
-    drive(shop, lambda: shop.closed("o1"), woken=True)
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     request, _ = shop.world.requests(BuyLabel)[-1]
     assert (request.weight_g, request.size_cm, request.items[0].origin_country) == (760, (30, 20, 10.5), "PT")
 

@@ -104,7 +104,7 @@ def test_an_export_is_declared_in_ounces_and_inches(account, make_router):
         ("US", "US", "09012", True),
     ],
 )
-def test_customs_borders(origin, country, postal_code, expected):
+def test_origin_and_destination_determine_whether_customs_is_needed(origin, country, postal_code, expected):
     assert (
         needs_customs(replace(HOME, country=origin), replace(HOME, country=country, postal_code=postal_code))
         is expected

@@ -1,4 +1,4 @@
-"""Check the fake with EasyPost's own client, and the adapter's parsers with recorded responses."""
+"""Check the fake EasyPost API with EasyPost's own client, and the adapter's parsers with recorded responses."""
 
 import json
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""Whole orders with EasyPost labels: missing data, labels voided in the dashboard, and tracking."""
+"""Whole orders with EasyPost labels: missing data, labels voided in EasyPost's dashboard, and tracking."""
 
 from dataclasses import replace
 
@@ -15,7 +15,7 @@ from orderwright.domain.process.attention import order_items
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from tests.domain.examples import CUPS, ada
+from tests.domain.examples import CUPS, example_personal_data
 from tests.servers.easypost import error
 from tests.support.shop import drive, expedite_runs
 
@@ -42,7 +42,7 @@ def settle(shop):
     def is_waiting():
         return all(run.state == "ready" and run.due_at > shop.store.now() for run in shop.store.runs())
 
-    drive(shop, is_waiting, woken=True)
+    drive(shop, is_waiting, wake_ready_jobs=True)
 
 
 def execute(shop, command):
@@ -81,7 +81,7 @@ def test_only_the_return_of_a_whole_parcel_reuses_its_entered_weight(shop, accou
 
 
 def test_a_rejection_is_shown_without_personal_data(shop, account, start):
-    street = shop.world.key_store.decrypt_person(ada("")).ship_to.street
+    street = shop.world.key_store.decrypt_person(example_personal_data("")).ship_to.street
     account.faults["buy"].append(error(422, "SHIPMENT.POSTAGE.FAILURE", f"No service to {street.upper()}"))
     start()
     assert "SHIPMENT.POSTAGE.FAILURE: No service to (personal)" in problems(shop)

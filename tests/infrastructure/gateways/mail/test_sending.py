@@ -42,27 +42,27 @@ def email_request(
     return NotifyCustomer(key=key, order_id="o-1", person=person, template="refunded", facts=facts)
 
 
-def notifier(box: SmtpServer, *, deadline_s: float = 30, threads: int = 2) -> SmtpNotifier:
-    return smtp_notifier(f"smtp://127.0.0.1:{box.port}", sender=SENDER, threads=threads, deadline_s=deadline_s)
+def notifier(smtp: SmtpServer, *, deadline_s: float = 30, threads: int = 2) -> SmtpNotifier:
+    return smtp_notifier(f"smtp://127.0.0.1:{smtp.port}", sender=SENDER, threads=threads, deadline_s=deadline_s)
 
 
 def send_with_replies(request: NotifyCustomer, **replies: str) -> CustomerNotified | Refused:
-    with smtp_server(replies) as box, closing(notifier(box)) as mail:
+    with smtp_server(replies) as smtp, closing(notifier(smtp)) as mail:
         return mail.notify(request)
 
 
 @pytest.fixture(scope="module")
-def box() -> Iterator[SmtpServer]:
-    with smtp_server() as box:
-        yield box
+def smtp() -> Iterator[SmtpServer]:
+    with smtp_server() as smtp:
+        yield smtp
 
 
 @pytest.fixture
-def mail(box: SmtpServer) -> Iterator[SmtpNotifier]:
-    box.messages.clear()
-    box.recipients.clear()
-    box.ehlo_hostnames.clear()
-    with closing(notifier(box)) as mail:
+def mail(smtp: SmtpServer) -> Iterator[SmtpNotifier]:
+    smtp.messages.clear()
+    smtp.recipients.clear()
+    smtp.ehlo_hostnames.clear()
+    with closing(notifier(smtp)) as mail:
         yield mail
 
 
@@ -72,9 +72,9 @@ def body(message: EmailMessage, kind: str) -> str:
     return str(part.get_content())
 
 
-def test_email_has_text_and_html_parts(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_email_has_text_and_html_parts(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     response = mail.notify(email_request())
-    (message,) = box.messages
+    (message,) = smtp.messages
     assert response == CustomerNotified(message_id=message["Message-ID"])
     assert (message["From"], message["To"]) == ("Tea & Söhne <orders@shop.example>", "ada@example.com")
     assert message["Subject"] == "Your refund: order o-1"
@@ -83,34 +83,34 @@ def test_email_has_text_and_html_parts(box: SmtpServer, mail: SmtpNotifier) -> N
     assert "Tea &amp; Söhne" in body(message, "html")
 
 
-def test_email_for_a_gift_order_greets_the_buyer(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_email_for_a_gift_order_greets_the_buyer(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     request = email_request(name="Grandmother")
     payer = Address(name="Ada", street="1 Way", city="Bath", country="GB")
     mail.notify(structs.replace(request, person=structs.replace(require_decrypted(request.person), bill_to=payer)))
-    assert "Hello Ada," in body(box.messages[0], "plain")
+    assert "Hello Ada," in body(smtp.messages[0], "plain")
 
 
-def test_message_id_is_derived_from_the_idempotency_key(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_message_id_is_derived_from_the_idempotency_key(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     for key in ("o-1:notify:0:1", "o-1:notify:0:1", "o-1:notify:0:2"):
         mail.notify(email_request(key=key))
-    first, again, other = (message["Message-ID"] for message in box.messages)
+    first, again, other = (message["Message-ID"] for message in smtp.messages)
     assert first == again != other
 
 
-def test_connection_is_reused(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_connection_is_reused(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     for _ in range(3):
         mail.notify(email_request())
-    assert box.ehlo_hostnames == ["shop.example"]
+    assert smtp.ehlo_hostnames == ["shop.example"]
 
 
-def test_connections_are_bounded(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_connections_are_bounded(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     with ThreadPoolExecutor(8) as callers:
         responses = list(callers.map(mail.notify, [email_request(key=f"o-{number}") for number in range(24)]))
     assert len({response.message_id for response in responses if isinstance(response, CustomerNotified)}) == 24
-    assert len(box.ehlo_hostnames) <= 2
+    assert len(smtp.ehlo_hostnames) <= 2
 
 
-def test_line_with_a_single_dot_is_escaped(box: SmtpServer) -> None:
+def test_line_with_a_single_dot_is_escaped(smtp: SmtpServer) -> None:
     text = "before\n.\n..x\nafter\n"
     message = compose(
         RenderedEmail(subject="x", text=text, html=None, language="en"),
@@ -118,10 +118,10 @@ def test_line_with_a_single_dot_is_escaped(box: SmtpServer) -> None:
         sender=parse_sender(SENDER),
         to=Mailbox(local_part="ada", domain="example.com"),
     )
-    server = mail_server(f"smtp://127.0.0.1:{box.port}", password="", client="shop.example")
+    server = mail_server(f"smtp://127.0.0.1:{smtp.port}", password="", client="shop.example")
     with closing(SmtpPool(server, threads=1, deadline_s=30)) as pool:
         assert pool.send(message) is None
-    assert body(box.messages[-1], "plain").splitlines() == text.splitlines()
+    assert body(smtp.messages[-1], "plain").splitlines() == text.splitlines()
 
 
 def test_missing_address_is_rejected(mail: SmtpNotifier) -> None:
@@ -131,19 +131,19 @@ def test_missing_address_is_rejected(mail: SmtpNotifier) -> None:
 @pytest.mark.parametrize(
     "wrong", ["ada", "a@b@c.example", "a,b@c.example", "ada@c.example>", "ada@", "a@b\r\nRCPT TO:<x@y>"]
 )
-def test_invalid_address_is_rejected_without_sending(wrong: str, box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_invalid_address_is_rejected_without_sending(wrong: str, smtp: SmtpServer, mail: SmtpNotifier) -> None:
     assert mail.notify(email_request(wrong)) == Refused(code="bad_address")
-    assert not box.messages
+    assert not smtp.messages
 
 
-def test_non_ascii_domain_is_idna_encoded(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_non_ascii_domain_is_idna_encoded(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     mail.notify(email_request("ada@straße.example"))
-    assert box.recipients == ["ada@xn--strae-oqa.example"]
+    assert smtp.recipients == ["ada@xn--strae-oqa.example"]
 
 
-def test_non_ascii_local_part_requires_smtputf8(box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_non_ascii_local_part_requires_smtputf8(smtp: SmtpServer, mail: SmtpNotifier) -> None:
     assert isinstance(mail.notify(email_request("jürgen@müller.example")), CustomerNotified)
-    assert box.recipients == ["jürgen@xn--mller-kva.example"]
+    assert smtp.recipients == ["jürgen@xn--mller-kva.example"]
     with smtp_server(utf8=False) as ascii_server, closing(notifier(ascii_server)) as ascii_mail:
         assert ascii_mail.notify(email_request("jürgen@müller.example")) == Refused(code="address_not_supported")
 
@@ -159,13 +159,13 @@ def test_non_ascii_local_part_requires_smtputf8(box: SmtpServer, mail: SmtpNotif
         "Ada " * 500,
     ],
 )
-def test_customer_name_cannot_inject_headers_or_markup(name: str, box: SmtpServer, mail: SmtpNotifier) -> None:
+def test_customer_name_cannot_inject_headers_or_markup(name: str, smtp: SmtpServer, mail: SmtpNotifier) -> None:
     mail.notify(email_request(name=name))
-    (message,) = box.messages
+    (message,) = smtp.messages
     shown = " ".join(name.split())
     assert f"Hello {shown}," in body(message, "plain")
     assert message["Bcc"] is None
-    assert box.recipients == ["ada@example.com"]
+    assert smtp.recipients == ["ada@example.com"]
     assert "<script" not in body(message, "html")
 
 
@@ -205,7 +205,7 @@ def test_temporary_failure_shows_whether_the_email_may_have_been_sent(
 
 @pytest.mark.parametrize(("command", "error"), [("RCPT", Unavailable), ("DATA", OutcomeUnknown)])
 def test_unresponsive_server_times_out(command: str, error: type[Exception]) -> None:
-    with smtp_server({command: SILENCE}) as box, closing(notifier(box, deadline_s=0.5)) as mail:
+    with smtp_server({command: SILENCE}) as smtp, closing(notifier(smtp, deadline_s=0.5)) as mail:
         with pytest.raises(Transient, match="timed out waiting for a reply") as raised:
             mail.notify(email_request())
         assert type(raised.value) is error
@@ -222,31 +222,31 @@ def test_error_quotes_the_reply_without_the_customer_address() -> None:
 
 
 def test_server_without_password_login_suggests_a_relay(server_tls: ssl.SSLContext, client_tls: ssl.SSLContext) -> None:
-    with smtp_server(starttls=server_tls, login=True, auth_exclude_mechanism=["PLAIN", "LOGIN"]) as box:
-        assert "use an SMTP relay" in (connection_error(as_remote(box, client_tls, PASSWORD)) or "")
+    with smtp_server(starttls=server_tls, login=True, auth_exclude_mechanism=["PLAIN", "LOGIN"]) as smtp:
+        assert "use an SMTP relay" in (connection_error(as_remote(smtp, client_tls, PASSWORD)) or "")
 
 
 def test_email_succeeds_if_the_server_stops_before_quit() -> None:
-    with smtp_server() as box:
-        mail = notifier(box)
+    with smtp_server() as smtp:
+        mail = notifier(smtp)
         assert isinstance(mail.notify(email_request()), CustomerNotified)
     mail.close()
 
 
 def test_connection_is_replaced_after_a_failure() -> None:
-    with smtp_server({"RCPT": "450 later"}) as box, closing(notifier(box, threads=1)) as mail:
+    with smtp_server({"RCPT": "450 later"}) as smtp, closing(notifier(smtp, threads=1)) as mail:
         with pytest.raises(Transient):
             mail.notify(email_request())
-        box.replies.clear()
+        smtp.replies.clear()
         assert isinstance(mail.notify(email_request()), CustomerNotified)
-        assert len(box.ehlo_hostnames) == 2
+        assert len(smtp.ehlo_hostnames) == 2
 
 
 def test_check_reports_an_unreachable_server_without_sending() -> None:
-    with smtp_server() as box:
-        mail = notifier(box)
+    with smtp_server() as smtp:
+        mail = notifier(smtp)
         assert mail.check() is None
-        assert not box.messages
+        assert not smtp.messages
     assert "cannot connect to" in (mail.check() or "")
     with pytest.raises(Unavailable):
         mail.notify(email_request())
@@ -265,25 +265,25 @@ def client_tls(certificates: Certificates) -> ssl.SSLContext:
 
 
 def test_email_is_sent_over_tls(server_tls: ssl.SSLContext, client_tls: ssl.SSLContext) -> None:
-    with smtp_server(tls=server_tls) as box:
-        url = f"smtps://127.0.0.1:{box.port}"
+    with smtp_server(tls=server_tls) as smtp:
+        url = f"smtps://127.0.0.1:{smtp.port}"
         with closing(smtp_notifier(url, sender=SENDER, threads=1, deadline_s=30, tls=client_tls)) as mail:
             assert isinstance(mail.notify(email_request()), CustomerNotified)
             assert isinstance(mail.notify(email_request()), CustomerNotified)
 
 
 def test_untrusted_certificate_is_rejected(server_tls: ssl.SSLContext) -> None:
-    with smtp_server(tls=server_tls) as box:
-        mail = smtp_notifier(f"smtps://127.0.0.1:{box.port}", sender=SENDER, threads=1, deadline_s=30)
+    with smtp_server(tls=server_tls) as smtp:
+        mail = smtp_notifier(f"smtps://127.0.0.1:{smtp.port}", sender=SENDER, threads=1, deadline_s=30)
         with pytest.raises(Unavailable, match="certificate verify failed"):
             mail.notify(email_request())
 
 
 @pytest.mark.parametrize("left_out", ["PLAIN", "LOGIN"])
 def test_login_works_over_starttls(left_out: str, server_tls: ssl.SSLContext, client_tls: ssl.SSLContext) -> None:
-    with smtp_server(starttls=server_tls, login=True, auth_exclude_mechanism=[left_out]) as box:
-        assert connection_error(as_remote(box, client_tls, PASSWORD)) is None
-        assert "535" in (connection_error(as_remote(box, client_tls, "wrong")) or "")
+    with smtp_server(starttls=server_tls, login=True, auth_exclude_mechanism=[left_out]) as smtp:
+        assert connection_error(as_remote(smtp, client_tls, PASSWORD)) is None
+        assert "535" in (connection_error(as_remote(smtp, client_tls, "wrong")) or "")
 
 
 def test_echoed_password_is_redacted() -> None:
@@ -294,13 +294,13 @@ def test_echoed_password_is_redacted() -> None:
 
 
 def test_remote_server_without_starttls_is_rejected(client_tls: ssl.SSLContext) -> None:
-    with smtp_server() as box:
-        assert "does not support STARTTLS" in (connection_error(as_remote(box, client_tls, PASSWORD)) or "")
+    with smtp_server() as smtp:
+        assert "does not support STARTTLS" in (connection_error(as_remote(smtp, client_tls, PASSWORD)) or "")
 
 
-def as_remote(box: SmtpServer, tls: ssl.SSLContext, password: str) -> MailServer:
+def as_remote(smtp: SmtpServer, tls: ssl.SSLContext, password: str) -> MailServer:
     """Return settings that treat the test server as remote, which requires STARTTLS."""
-    server = mail_server(f"smtp://{USER}@127.0.0.1:{box.port}", password=password, client="shop.example", tls=tls)
+    server = mail_server(f"smtp://{USER}@127.0.0.1:{smtp.port}", password=password, client="shop.example", tls=tls)
     return replace(server, security="starttls")
 
 

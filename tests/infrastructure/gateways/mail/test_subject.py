@@ -1,4 +1,4 @@
-"""The subject reaches the customer as it was rendered."""
+"""Test that an email's subject line reaches the customer unchanged."""
 
 from email import message_from_bytes, policy
 from types import SimpleNamespace

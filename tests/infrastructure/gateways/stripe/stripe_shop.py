@@ -42,7 +42,11 @@ class StripeShop(Shop[FaultyPostgres, Any]):
 
     def finish(self, *order_ids: str) -> None:
         """Run until each order is closed or held."""
-        drive(self, lambda: all(self.closed(name) or self.view(name).order.holds for name in order_ids), woken=True)
+        drive(
+            self,
+            lambda: all(self.closed(name) or self.view(name).order.holds for name in order_ids),
+            wake_ready_jobs=True,
+        )
 
     def close(self) -> None:
         super().close()

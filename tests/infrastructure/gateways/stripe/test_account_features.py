@@ -1,4 +1,4 @@
-"""The adapter with non-card methods, multicapture, restricted keys and null metadata."""
+"""Test the Stripe adapter with non-card payment methods, multicapture, restricted keys and null metadata."""
 
 import json
 

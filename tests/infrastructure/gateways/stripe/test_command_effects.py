@@ -1,4 +1,4 @@
-"""Command effects and hold descriptions agree with what the worker then does at Stripe."""
+"""Test that the effects described to operators for commands and holds match what the worker then does in Stripe."""
 
 from contextlib import closing
 

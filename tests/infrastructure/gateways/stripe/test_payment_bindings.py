@@ -1,4 +1,4 @@
-"""A payment belongs to one order of one installation."""
+"""Test that a Stripe payment can be used by only one order in one Orderwright installation."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor

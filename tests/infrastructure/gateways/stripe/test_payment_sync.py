@@ -1,4 +1,7 @@
-"""Orders follow what customers, staff and banks do at Stripe. No webhook arrives unless a test calls `notify`."""
+"""Test that orders reflect payment changes that customers, staff and banks make in Stripe.
+
+No webhook arrives unless a test calls `notify`.
+"""
 
 from contextlib import closing, suppress
 from dataclasses import replace

@@ -46,7 +46,7 @@ def test_external_changes_differ_until_they_are_recorded(stripe_shop, stripe_acc
     shop.submit({name: payments[name] for name in "ab"})
     shop.finish(*"ab")
     shop.submit({name: payments[name] for name in "cd"}, not_before=shop.store.now() + timedelta(days=2))
-    drive(shop, lambda: all(shop.view(name).payment.authorized for name in "cd"), woken=True)
+    drive(shop, lambda: all(shop.view(name).payment.authorized for name in "cd"), wake_ready_jobs=True)
     stripe_account.post("refunds", {"payment_intent": payments["a"], "amount": 200})
     stripe_account.dispute(payments["b"])
     stripe_account.post(f"payment_intents/{payments['c']}/capture")

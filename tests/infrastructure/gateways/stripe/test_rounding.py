@@ -1,4 +1,4 @@
-"""Captures and refunds in currencies for which Stripe does not accept every minor unit."""
+"""Test rounding of captures and refunds in currencies where Stripe requires multiples of the minor unit."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def test_shares_are_rounded_and_add_up_to_the_total(stripe_shop, stripe_account,
     payment = stripe_account.paid(sum(shares), currency=currency.lower())
     lines = [{"sku": "jug", "quantity": 3, "amount": 10_000}]
     submission = order("a", currency=currency, lines=lines, shipping=0, total=10_000, payment={"token": payment})
-    Intake(shop.store, shop.announce, shop.policy).accept([submission])
+    Intake(shop.store, shop.send_wakeups, shop.policy).accept([submission])
     for count in (1, 2, 3):
         shop.receive("jug", 1)
         drive(shop, lambda count=count: shop.event_types("a").count("Captured") == count)

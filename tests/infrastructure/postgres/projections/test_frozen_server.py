@@ -1,4 +1,4 @@
-"""Tests the projector against a frozen backend, which neither server nor TCP timeouts can detect."""
+"""Tests the projector against a suspended PostgreSQL backend, which neither server nor TCP timeouts can detect."""
 
 import os
 import signal

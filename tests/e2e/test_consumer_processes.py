@@ -1,4 +1,4 @@
-"""The intake and dead-letter consumers as processes."""
+"""Test the order intake consumer and the dead-letter consumer as real processes."""
 
 import pytest
 

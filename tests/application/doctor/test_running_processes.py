@@ -1,4 +1,4 @@
-"""Doctor findings for running processes."""
+"""Test that `orderwright doctor` lists the running processes."""
 
 from datetime import timedelta
 

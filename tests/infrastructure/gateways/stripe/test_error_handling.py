@@ -12,7 +12,7 @@ from orderwright.domain.outside import PaymentDeclined
 from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
 from tests.infrastructure.gateways.scripted_server import ScriptedServer, http_response, respond_with, scripted_server
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, refund, void
-from tests.infrastructure.gateways.test_misbehavior import MAY_HAVE_ACTED
+from tests.infrastructure.gateways.test_error_handling import MAY_HAVE_ACTED
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 
 INTENT = {

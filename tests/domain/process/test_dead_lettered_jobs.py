@@ -1,4 +1,4 @@
-"""A dead-lettered run blocks new work on its order, but not cancellation, compensation or shipped parcels."""
+"""Test that a dead-lettered job blocks new work on its order, except cancellation, compensation and shipped parcels."""
 
 import pytest
 
@@ -26,11 +26,11 @@ from tests.domain.views import (
     captured,
     desired_runs,
     handed_over,
-    having,
     labelled,
     parcel,
     planned,
     scheduled,
+    view_after,
 )
 
 HELD = orders.HoldPlaced(reason=HoldReason.OTHER, note="", by="ann", at=NOON, until=LATER)
@@ -45,14 +45,14 @@ CAPTURE_STARTED = payments.CaptureStarted(
 
 
 def failed(view: OrderView, step: Step, part: int = 0, ordinal: int = 1) -> OrderView:
-    return having(StepFailed(step=step, part=part, ordinal=ordinal, attempts=8, reason="no", at=NOON), view=view)
+    return view_after(StepFailed(step=step, part=part, ordinal=ordinal, attempts=8, reason="no", at=NOON), view=view)
 
 
 def with_decision(view: OrderView, kind: type[StepRetried | StepDiscarded | StepRestored], key: RunKey) -> OrderView:
-    return having(kind(step=key.step, part=key.part, ordinal=key.ordinal, by="ann", note="", at=NOON), view=view)
+    return view_after(kind(step=key.step, part=key.part, ordinal=key.ordinal, by="ann", note="", at=NOON), view=view)
 
 
-def test_dead_letter_blocks_new_runs() -> None:
+def test_dead_letter_blocks_new_jobs() -> None:
     assert scheduled(TWO_PARCELS) == {(Step.LABEL, 1, 1), (Step.LABEL, 2, 1)}
     assert scheduled(failed(TWO_PARCELS, Step.LABEL, 1)) == {(Step.LABEL, 1, 1)}
 
@@ -70,7 +70,7 @@ def test_shipped_parcel_is_captured_and_tracked_despite_a_dead_letter() -> None:
 def test_pending_calls_continue_despite_a_dead_letter() -> None:
     pending = parcel(TWO_PARCELS, 2, fulfillments.LabelStarted(key="o1+2:label:1", ordinal=1, at=NOON))
     assert scheduled(failed(pending, Step.LABEL, 1)) == {(Step.LABEL, 1, 1), (Step.LABEL, 2, 1)}
-    capturing = failed(having(CAPTURE_STARTED, view=handed_over(TWO_PARCELS)), Step.LABEL, 2)
+    capturing = failed(view_after(CAPTURE_STARTED, view=handed_over(TWO_PARCELS)), Step.LABEL, 2)
     assert (Step.CAPTURE, 1, 1) in scheduled(capturing)
 
 
@@ -79,7 +79,7 @@ def test_retry_unblocks_the_order() -> None:
     assert desired_runs(view) == desired_runs(TWO_PARCELS)
 
 
-def test_late_response_to_a_dead_lettered_run_unblocks_the_order() -> None:
+def test_late_response_to_a_dead_lettered_job_unblocks_the_order() -> None:
     view = failed(parcel(TWO_PARCELS, 1, LABEL_STARTED), Step.LABEL, 1)
     bought = fulfillments.LabelPurchased(key="o1+1:label:1", tracking="T1", carrier="swift", cost=eur(490), at=LATER)
     assert scheduled(parcel(view, 1, bought)) == {(Step.HAND_OVER, 1, 1), (Step.LABEL, 2, 1)}
@@ -90,27 +90,29 @@ def test_failed_email_does_not_block_the_order() -> None:
     assert scheduled(view) == scheduled(handed_over(TWO_PARCELS)) - {(Step.NOTIFY, 1, Template.SHIPPED)}
 
 
-def test_dead_lettered_run_stays_scheduled_during_a_hold() -> None:
-    view = having(HELD, view=failed(TWO_PARCELS, Step.LABEL, 1))
+def test_dead_lettered_job_stays_scheduled_during_a_hold() -> None:
+    view = view_after(HELD, view=failed(TWO_PARCELS, Step.LABEL, 1))
     assert desired_runs(view) == {DesiredRun(LABEL), DesiredRun(RunKey("o1", Step.EXPIRE, 0, 1), LATER)}
 
 
 @pytest.mark.parametrize(
     ("view", "step", "part"),
     [
-        (having(an_order()), Step.RISK, 0),
-        (having(an_order(), APPROVED), Step.AUTHORIZE, 0),
+        (view_after(an_order()), Step.RISK, 0),
+        (view_after(an_order(), APPROVED), Step.AUTHORIZE, 0),
         (authorized(), Step.ALLOCATE, 0),
         (TWO_PARCELS, Step.LABEL, 1),
         (labelled(TWO_PARCELS), Step.HAND_OVER, 1),
     ],
 )
 def test_blocked_order_without_a_pending_call_can_be_cancelled(view: OrderView, step: Step, part: int) -> None:
-    assert scheduled(having(CANCELLATION, view=failed(view, step, part))) == {(Step.CANCEL, 0, view.order.plans + 1)}
+    assert scheduled(view_after(CANCELLATION, view=failed(view, step, part))) == {
+        (Step.CANCEL, 0, view.order.plans + 1)
+    }
 
 
 def test_cancellation_waits_for_a_dead_lettered_pending_call() -> None:
-    view = having(CANCELLATION, view=failed(parcel(TWO_PARCELS, 1, LABEL_STARTED), Step.LABEL, 1))
+    view = view_after(CANCELLATION, view=failed(parcel(TWO_PARCELS, 1, LABEL_STARTED), Step.LABEL, 1))
     assert desired_runs(view) == {DesiredRun(LABEL)}
     assert awaited(view) == ("o1+1:label:1",)
     refused = fulfillments.LabelFailed(key="o1+1:label:1", code="no", at=LATER)
@@ -124,7 +126,7 @@ def test_failed_compensation_does_not_block_the_others() -> None:
     lines = orders.LinesCancelled(
         units=(units(CUPS), units(POT)), stood_down=("o1+1", "o1+2"), reason=CancelReason.CUSTOMER, at=NOON
     )
-    view = having(CANCELLATION, lines, view=view)
+    view = view_after(CANCELLATION, lines, view=view)
     for number in (1, 2):
         view = parcel(view, number, fulfillments.StoodDown(reason="cancelled", at=NOON))
     compensations = {(Step.REFUND_LABEL, 1, 1), (Step.REFUND_LABEL, 2, 1), (Step.VOID, 0, 1)}
@@ -132,13 +134,13 @@ def test_failed_compensation_does_not_block_the_others() -> None:
     assert (Step.CLOSE, 0, 1) not in scheduled(failed(view, Step.VOID))
 
 
-def test_discarded_run_leaves_the_order_stuck() -> None:
+def test_discarded_job_leaves_the_order_stuck() -> None:
     view = failed(TWO_PARCELS, Step.LABEL, 1)
     assert not is_stuck(view, POLICY)
     view = with_decision(view, StepDiscarded, LABEL)
     assert desired_runs(view) == {DesiredRun(LABEL)}
     assert is_stuck(view, POLICY)
-    assert not is_stuck(having(CANCELLATION, view=view), POLICY)
+    assert not is_stuck(view_after(CANCELLATION, view=view), POLICY)
     assert not is_stuck(with_decision(view, StepRestored, LABEL), POLICY)
 
 
@@ -148,8 +150,8 @@ def test_retry_clears_the_discarded_state() -> None:
     assert not is_stuck(failed(view, Step.LABEL, 1), POLICY)
 
 
-def test_failures_lists_only_currently_blocking_runs() -> None:
+def test_failures_lists_only_currently_blocking_jobs() -> None:
     view = failed(TWO_PARCELS, Step.LABEL, 1)
     assert failures(view, POLICY) == {DesiredRun(LABEL)}
-    assert not failures(having(CANCELLATION, view=view), POLICY)
+    assert not failures(view_after(CANCELLATION, view=view), POLICY)
     assert not failures(captured(handed_over(view), 1499), POLICY)

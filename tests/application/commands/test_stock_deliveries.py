@@ -1,4 +1,4 @@
-"""A delivery becomes available as a whole, and each waiting order is planned once."""
+"""Test that all SKUs of a stock delivery become available together, and that each backorder is allocated once."""
 
 import dataclasses
 import itertools
@@ -44,7 +44,7 @@ def backorder(shop, order_ids, lines):
     for order_id in order_ids:
         shop.place_lines(order_id, *(replace(POT, number=number, sku=sku) for number, sku in enumerate(skus, 1)))
     shop.worker()
-    drive(shop, lambda: shop.stock(skus[0]).backordered == len(order_ids), woken=True)
+    drive(shop, lambda: shop.stock(skus[0]).backordered == len(order_ids), wake_ready_jobs=True)
     return ReceiveDelivery("truck", [("north", sku, len(order_ids)) for sku in skus])
 
 
@@ -132,10 +132,10 @@ def test_an_invalid_delivery_is_rejected(items, error):
 def test_a_replan_that_changes_nothing_appends_nothing(shop, policy):
     shop.place("o1", policy=policy)
     shop.worker()
-    drive(shop, lambda: shop.stock().backordered, woken=True)
+    drive(shop, lambda: shop.stock().backordered, wake_ready_jobs=True)
     head = shop.store.head()
     expedite_runs(shop)
-    drive(shop, lambda: all(row.due_at > shop.store.now() for row in shop.store.runs()), woken=True)
+    drive(shop, lambda: all(row.due_at > shop.store.now() for row in shop.store.runs()), wake_ready_jobs=True)
     assert shop.store.head() == head
 
 
@@ -147,14 +147,14 @@ def scanning():
     shop.handler = dataclasses.replace(shop.handler, policy=policy, warehouses=["north", "south"])
     shop.worker(warehouses=(Warehouse(id="north"), Warehouse(id="south")), lease=timedelta(days=1))
     shop.place("o1")
-    drive(shop, lambda: shop.stock().backordered, woken=True)
+    drive(shop, lambda: shop.stock().backordered, wake_ready_jobs=True)
     yield shop
     shop.close()
 
 
 def wait(shop, minutes):
     shop.store.clock.advance(timedelta(minutes=minutes))
-    shop.announce([("allocate", "o1")])
+    shop.send_wakeups([("allocate", "o1")])
     step_once(shop.workers[0])
 
 

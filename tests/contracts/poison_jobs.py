@@ -1,4 +1,4 @@
-"""Job queue contract tests for suspected poison runs, outage accounting and rebuilding missing runs."""
+"""Job queue contract tests for jobs suspected of crashing workers, outage accounting and rebuilding missing jobs."""
 
 from datetime import timedelta
 from typing import Any
@@ -11,10 +11,10 @@ from tests.contracts.job_queue import ALL_STEPS, WorkerFixtures
 from tests.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, row, run_key, settle
 
 
-class PoisonRunContract(WorkerFixtures):
+class PoisonJobContract(WorkerFixtures):
     """Runs that repeatedly crash their workers, and attempts lost to an outage."""
 
-    def test_run_with_two_crashes_is_claimed_only_as_a_poison_suspect(
+    def test_job_with_two_crashes_is_claimed_only_as_a_poison_suspect(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:
         enqueue(store, run_key("o1"), run_key("o2"))
@@ -67,7 +67,7 @@ class PoisonRunContract(WorkerFixtures):
         store.release(holder)
         assert [claim(store, run_key(order_id), other).crashes for order_id in ("o1", "o2")] == [0, 0]
 
-    def test_claim_oldest_takes_due_runs_in_order_without_a_grace_period(
+    def test_claim_oldest_takes_due_jobs_in_order_without_a_grace_period(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:
         for order_id in ("o1", "o2", "o3"):
@@ -126,7 +126,7 @@ def crash(store: Store, advance: Advance, key: RunKey, *, times: int) -> None:
 class RebuildContract(WorkerFixtures):
     """Rebuilding the job queue from events."""
 
-    def test_rebuild_inserts_only_missing_runs(self, store: Store, holder: LeaseOwner) -> None:
+    def test_rebuild_inserts_only_missing_jobs(self, store: Store, holder: LeaseOwner) -> None:
         enqueue(store, run_key("o1"))
         claim(store, run_key("o1"), holder)
         before = store.runs()
@@ -135,6 +135,6 @@ class RebuildContract(WorkerFixtures):
         assert store.runs("o1") == before
         assert store.enqueue_missing([DesiredRun(run_key("o2"))]) == 0
 
-    def test_rebuilt_due_run_gets_an_immediate_wakeup(self, store: Store) -> None:
+    def test_rebuilt_due_job_gets_an_immediate_wakeup(self, store: Store) -> None:
         store.enqueue_missing([DesiredRun(run_key("o1")), DesiredRun(run_key("o2"), store.now() + HOUR)])
         assert list(store.take_due_wakeups(9, ALL_STEPS)) == [(Step.LABEL, "o1")]

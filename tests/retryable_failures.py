@@ -1,4 +1,4 @@
-"""The failures that an overloaded machine can cause. CI reruns only these."""
+"""Identify test failures that an overloaded machine can cause, such as timeouts. CI reruns only these failures."""
 
 from subprocess import TimeoutExpired
 

@@ -1,10 +1,10 @@
-"""Which failures count as environmental."""
+"""Test which test failures are attributed to the machine instead of the code, and may therefore be retried."""
 
 from subprocess import TimeoutExpired
 
 import pytest
 
-from tests.failures import ServerStartError, WaitTimeout, is_environmental
+from tests.retryable_failures import ServerStartError, WaitTimeout, is_environmental
 
 
 @pytest.mark.parametrize(

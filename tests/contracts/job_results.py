@@ -1,4 +1,4 @@
-"""Contract tests for recording a run's result through `EventStore.append`, including fencing.
+"""Contract tests for recording a job's result through `EventStore.append`, including fencing.
 
 Subclasses provide the fixtures `store` and `advance`.
 """
@@ -24,7 +24,7 @@ from tests.contracts.store_helpers import (
 )
 
 
-class RunDispositionContract(WorkerFixtures):
+class JobResultContract(WorkerFixtures):
     """State transitions of a claimed run, which require its current fencing token."""
 
     @pytest.fixture
@@ -32,7 +32,7 @@ class RunDispositionContract(WorkerFixtures):
         enqueue(store, run_key())
         return claim(store, run_key(), holder)
 
-    def test_completed_run_is_deleted(self, store: Store, run: Run) -> None:
+    def test_completed_job_is_deleted(self, store: Store, run: Run) -> None:
         assert settle(store, run, "done") == "appended"
         assert store.runs() == []
 
@@ -51,7 +51,7 @@ class RunDispositionContract(WorkerFixtures):
         settle(store, run, "ready", keep_attempt=False)
         assert claim(store, run.key, holder).attempts == 1
 
-    def test_dead_run_is_never_claimed_or_woken(
+    def test_dead_job_is_never_claimed_or_woken(
         self, store: Store, advance: Advance, holder: LeaseOwner, run: Run
     ) -> None:
         assert settle(store, run, "dead", error="refused for good") == "appended"
@@ -61,7 +61,7 @@ class RunDispositionContract(WorkerFixtures):
         assert list(store.take_due_wakeups(9, ALL_STEPS)) == []
         assert state(store, run.key) == "dead"
 
-    def test_dead_run_creates_a_dead_letter(self, store: Store, run: Run) -> None:
+    def test_dead_job_creates_a_dead_letter(self, store: Store, run: Run) -> None:
         settle(store, run, "dead", error="refused for good")
         [dead_letter] = store.dead_letters()
         assert (dead_letter.order_id, dead_letter.step, dead_letter.part, dead_letter.ordinal) == ("o1", "label", 0, 1)
@@ -69,7 +69,7 @@ class RunDispositionContract(WorkerFixtures):
         assert dead_letter.first_tried_at is not None
         assert dead_letter.first_tried_at <= dead_letter.died_at
 
-    def test_a_parked_run_stays_due_and_gets_its_attempt_back(
+    def test_a_parked_job_stays_due_and_gets_its_attempt_back(
         self, store: Store, advance: Advance, holder: LeaseOwner, run: Run
     ) -> None:
         advance(HOUR)
@@ -81,7 +81,7 @@ class RunDispositionContract(WorkerFixtures):
         assert claim(store, run.key, holder).attempts == 1
         assert store.runs()[0].parked_on is None
 
-    def test_revived_run_is_due_immediately_with_reset_counters(
+    def test_revived_job_is_due_immediately_with_reset_counters(
         self, store: Store, holder: LeaseOwner, run: Run
     ) -> None:
         settle(store, run, "ready")
@@ -91,13 +91,13 @@ class RunDispositionContract(WorkerFixtures):
         reclaimed = claim(store, run.key, holder)
         assert (reclaimed.attempts, reclaimed.crashes, reclaimed.failing_since) == (1, 0, None)
 
-    def test_only_dead_runs_are_revived(self, store: Store, run: Run) -> None:
+    def test_only_dead_jobs_are_revived(self, store: Store, run: Run) -> None:
         enqueue(store, run_key("o2"), due=store.now() + HOUR)
         before = store.runs()
         store.append([queue_request(revived=[run.key, run_key("o2")])])
         assert store.runs() == before
 
-    def test_run_records_its_first_counted_failure_time(
+    def test_job_records_its_first_counted_failure_time(
         self, store: Store, advance: Advance, holder: LeaseOwner, run: Run
     ) -> None:
         assert run.failing_since is None
@@ -113,7 +113,7 @@ class RunDispositionContract(WorkerFixtures):
         assert since is not None
         assert store.now() - since >= HOUR
 
-    def test_answered_run_is_rescheduled_with_reset_counters(
+    def test_answered_job_is_rescheduled_with_reset_counters(
         self, store: Store, advance: Advance, holder: LeaseOwner, run: Run
     ) -> None:
         settle(store, run, "ready", error="no answer")
@@ -123,7 +123,7 @@ class RunDispositionContract(WorkerFixtures):
         reclaimed = claim(store, run.key, holder)
         assert (reclaimed.attempts, reclaimed.crashes, reclaimed.failing_since) == (1, 0, None)
 
-    def test_running_disposition_leaves_the_run_unchanged(self, store: Store, run: Run) -> None:
+    def test_running_disposition_leaves_the_job_unchanged(self, store: Store, run: Run) -> None:
         before = store.runs()
         assert settle(store, run, "running") == "appended"
         assert store.runs() == before
@@ -141,7 +141,7 @@ class RunDispositionContract(WorkerFixtures):
         assert store.read_all(after=0) == []
         assert store.dead_letters() == []
 
-    def test_one_lost_run_fences_the_whole_request(self, store: Store, holder: LeaseOwner, run: Run) -> None:
+    def test_one_lost_job_fences_the_whole_request(self, store: Store, holder: LeaseOwner, run: Run) -> None:
         enqueue(store, run_key("o2"))
         second = claim(store, run_key("o2"), holder)
         settle(store, second, "ready")
@@ -161,30 +161,30 @@ class RunDispositionContract(WorkerFixtures):
         assert outcomes(store.append([fenced, dependent, independent])) == ["fenced", "conflict", "appended"]
 
     @pytest.mark.parametrize("new_state", ["ready", "dead", "done"])
-    def test_second_disposition_of_a_run_is_fenced(self, store: Store, run: Run, new_state: str) -> None:
+    def test_second_disposition_of_a_job_is_fenced(self, store: Store, run: Run, new_state: str) -> None:
         assert settle(store, run, new_state) == "appended"
         assert settle(store, run, new_state) == "fenced"
 
-    def test_version_conflict_leaves_the_run_claimed(self, store: Store, run: Run) -> None:
+    def test_version_conflict_leaves_the_job_claimed(self, store: Store, run: Run) -> None:
         done = RunDisposition(key=run.key, epoch=run.epoch, state="done")
         assert outcomes(store.append([append_request({"order-o1": 3}, settled=[done])])) == ["conflict"]
         assert state(store, run.key) == "running"
 
-    def test_requests_with_runs_are_not_deduplicated_by_command_id(self, store: Store, run: Run) -> None:
+    def test_requests_with_jobs_are_not_deduplicated_by_command_id(self, store: Store, run: Run) -> None:
         running = [RunDisposition(key=run.key, epoch=run.epoch, state="running")]
         first = append_request({}, ("order-o1", "a"), command="c-1", settled=running)
         second = append_request({"order-o1": 1}, ("order-o1", "b"), command="c-1", settled=running)
         assert outcomes(store.append([first])) == ["appended"]
         assert outcomes(store.append([second])) == ["appended"]
 
-    def test_completed_run_can_be_enqueued_again_in_the_same_request(self, store: Store, run: Run) -> None:
+    def test_completed_job_can_be_enqueued_again_in_the_same_request(self, store: Store, run: Run) -> None:
         done = RunDisposition(key=run.key, epoch=run.epoch, state="done")
         store.append([queue_request(settled=[done], wanted=[DesiredRun(run.key)])])
         stored = row(store, run.key)
         assert stored is not None
         assert (stored.state, stored.attempts) == ("ready", 0)
 
-    def test_dropped_runs_are_deleted_unless_running(self, store: Store, holder: LeaseOwner, run: Run) -> None:
+    def test_dropped_jobs_are_deleted_unless_running(self, store: Store, holder: LeaseOwner, run: Run) -> None:
         dead, ready = run_key(part=8), run_key(part=9)
         enqueue(store, dead, ready)
         settle(store, claim(store, dead, holder), "dead", error="no")
@@ -195,12 +195,12 @@ class RunDispositionContract(WorkerFixtures):
         store.append([queue_request(dropped=[run.key, ready])])
         assert state(store, run.key) == "running"
 
-    def test_a_ready_run_can_be_dropped(self, store: Store) -> None:
+    def test_a_ready_job_can_be_dropped(self, store: Store) -> None:
         enqueue(store, run_key("o5"), run_key("o6"), due=store.now() + HOUR)
         store.append([queue_request(dropped=[run_key("o5")])])
         assert [stored.key for stored in store.runs()] == [run_key("o6")]
 
-    def test_due_now_expedites_only_allocation_runs(self, store: Store, holder: LeaseOwner) -> None:
+    def test_due_now_expedites_only_allocation_jobs(self, store: Store, holder: LeaseOwner) -> None:
         plan, later_plan, timer = (
             run_key(o, s) for o, s in [("o1", Step.ALLOCATE), ("o2", Step.ALLOCATE), ("o1", Step.EXPIRE)]
         )

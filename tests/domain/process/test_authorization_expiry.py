@@ -1,4 +1,4 @@
-"""An authorization that could expire before the capture is replaced before the parcel ships."""
+"""Test that a payment authorization that could expire before the capture is replaced before the parcel ships."""
 
 from datetime import datetime, timedelta
 
@@ -13,7 +13,7 @@ from orderwright.domain.process import OrderView, steps
 from orderwright.domain.process.capture_amounts import outstanding_value
 from orderwright.domain.process.jobs import Run, RunKey, Step
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units, waiting
-from tests.domain.views import NEXT_WEEK, authorized, captured, handed_over, having, labelled, planned, scheduled
+from tests.domain.views import NEXT_WEEK, authorized, captured, handed_over, labelled, planned, scheduled, view_after
 
 ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
@@ -48,9 +48,9 @@ def test_expiring_authorization_is_replaced_before_handover() -> None:
     assert result.request is None
     view = apply_result(view, result)
     assert scheduled(view) == {(Step.VOID, 0, 1)}
-    view = having(VOIDING, view=view)
+    view = view_after(VOIDING, view=view)
     assert scheduled(view) == {(Step.VOID, 0, 1)}
-    view = having(voided(4499), view=view)
+    view = view_after(voided(4499), view=view)
     assert scheduled(view) == {(Step.AUTHORIZE, 0, 2)}
     again = begin(view, Step.AUTHORIZE, TOO_LATE, 0, 2)
     assert again.request == outside.AuthorizePayment(key="o1:auth:2", order_id="o1", amount=eur(4499), token="tok")
@@ -67,11 +67,11 @@ def test_expiring_authorization_is_replaced_before_handover() -> None:
 
 def test_expired_authorization_is_replaced_even_if_the_void_fails() -> None:
     failed = payments.VoidFailed(key="o1:void:1", code="authorization_expired", at=TOO_LATE)
-    view = having(EXPIRING, VOIDING, failed, view=labelled(ONE_PARCEL))
+    view = view_after(EXPIRING, VOIDING, failed, view=labelled(ONE_PARCEL))
     assert scheduled(view) == {(Step.AUTHORIZE, 0, 2)}
     started = payments.AuthorizationStarted(key="o1:auth:2", ordinal=2, amount=eur(4499), at=TOO_LATE)
     done = payments.Authorized(key="o1:auth:2", reference="r2", amount=eur(4499), expires_at=NEXT_WEEK, at=TOO_LATE)
-    view = having(started, done, view=view)
+    view = view_after(started, done, view=view)
     assert view.payment.remainder() == 4499
     assert scheduled(view) == {(Step.HAND_OVER, 1, 1)}
 
@@ -79,7 +79,7 @@ def test_expired_authorization_is_replaced_even_if_the_void_fails() -> None:
 def test_reauthorization_covers_only_the_outstanding_amount() -> None:
     view = captured(handed_over(TWO_PARCELS, 1), 1499)
     assert outstanding_value(view) == eur(3000)
-    view = having(EXPIRING, VOIDING, voided(3000), view=view)
+    view = view_after(EXPIRING, VOIDING, voided(3000), view=view)
     assert (Step.AUTHORIZE, 0, 2) in scheduled(view)
     request = begin(view, Step.AUTHORIZE, TOO_LATE, 0, 2).request
     assert isinstance(request, outside.AuthorizePayment)
@@ -102,14 +102,14 @@ def test_outstanding_amount_includes_backorders() -> None:
 
 
 def test_shipped_parcel_is_captured_before_the_void() -> None:
-    view = having(EXPIRING, view=handed_over(TWO_PARCELS, 1))
+    view = view_after(EXPIRING, view=handed_over(TWO_PARCELS, 1))
     assert (Step.CAPTURE, 1, 1) in scheduled(view)
     assert (Step.VOID, 0, 1) not in scheduled(view)
 
 
 def test_handover_waits_for_a_pending_capture() -> None:
     started = payments.CaptureStarted(key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=NOON)
-    view = having(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
+    view = view_after(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
     result = begin(view, Step.HAND_OVER, TOO_LATE, 2)
     assert (result.changes, result.request) == ((), None)
     assert result.again_after
@@ -121,14 +121,14 @@ def test_poll_delay_grows_with_the_age_of_the_pending_capture() -> None:
         started = payments.CaptureStarted(
             key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=TOO_LATE - pending_for
         )
-        view = having(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
+        view = view_after(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
         delays.append(begin(view, Step.HAND_OVER, TOO_LATE, 2).again_after)
     assert delays == [timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1)]
 
 
 @pytest.mark.parametrize("after", [(EXPIRING,), (EXPIRING, VOIDING, voided(4499))])
 def test_an_order_between_two_authorizations_can_be_cancelled(after: tuple[payments.PaymentEvent, ...]) -> None:
-    view = having(*after, CANCELLATION, view=labelled(ONE_PARCEL))
+    view = view_after(*after, CANCELLATION, view=labelled(ONE_PARCEL))
     assert (Step.CANCEL, 0, 2) in scheduled(view)
     assert (Step.AUTHORIZE, 0, 2) not in scheduled(view)
 
@@ -137,7 +137,7 @@ def test_expiry_margin_shrinks_for_short_authorizations() -> None:
     started = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON)
     soon = NOON + timedelta(seconds=10)
     done = payments.Authorized(key="o1:auth:1", reference="r1", amount=eur(4499), expires_at=soon, at=NOON)
-    view = having(started, done, view=labelled(ONE_PARCEL))
-    view = having(payments.AuthorizationExpiring(at=NOON), VOIDING, voided(4499), started, done, view=view)
+    view = view_after(started, done, view=labelled(ONE_PARCEL))
+    view = view_after(payments.AuthorizationExpiring(at=NOON), VOIDING, voided(4499), started, done, view=view)
     assert begin(view, Step.HAND_OVER, NOON + timedelta(seconds=8), 1).request
     assert begin(view, Step.HAND_OVER, NOON + timedelta(seconds=9), 1).request is None
