@@ -57,7 +57,7 @@ class PipelineQuery:
         self._projections = TtlCache(LONG_TTL_S, projections)
         self._stall = stall
         self.bottleneck = TtlCache(
-            LONG_TTL_S, lambda: find_bottleneck(self._steps(), saturated(), self._breakers(), live())
+            SHORT_TTL_S, lambda: find_bottleneck(self._steps(), saturated(), self._breakers(), live())
         )
 
     def overview(self, *, minutes: int) -> PipelineOverview:

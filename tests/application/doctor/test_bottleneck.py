@@ -14,7 +14,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.domain.process.jobs import Step, StepQueueStats
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from orderwright.workers.step_worker.saturation_reporter import SaturationReporter
+from orderwright.workers.step_worker.saturation_reporter import INTERVAL_S, SaturationReporter
 
 CARRIER = SaturatedService("carrier", 16, 8.0, "setting")
 
@@ -56,3 +56,14 @@ def test_doctor_shows_what_a_worker_currently_reports(database):
         assert finding.why.startswith("the carrier service")
         reporter.poll(owner, 10)
         assert runtime.storage.diagnosis().saturated_services() == []
+
+
+def test_the_dashboard_shows_a_new_bottleneck_after_one_report_interval(database, monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0.0)
+    monkeypatch.setattr("orderwright.application.support.ttl_cache.time", clock)
+    with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
+        store, pipeline = runtime.storage.store(), runtime.queries.pipeline
+        assert pipeline.bottleneck() is None
+        store.save_saturation(store.register("worker", timedelta(minutes=5)), [CARRIER])
+        clock.monotonic = lambda: INTERVAL_S
+        assert pipeline.bottleneck().why.startswith("the carrier service")
