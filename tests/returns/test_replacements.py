@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.application.privacy.erasure import _blockers
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.outside import BuyLabel
 from tests.domain.examples import OSLO, an_order, eur
 
@@ -115,3 +116,22 @@ def test_an_exchange_for_another_sku_does_not_inherit_the_weight(stocked):
     stocked.ship()
     stocked.take_back("o1", {1: 1, 2: 1}, "replace", skus={2: "kettle"})
     assert [line.weight_g for line in stocked.view("o1-R1").order.placed.lines] == [300, 0]
+
+
+def test_the_replacement_of_an_unencrypted_order_is_stored_under_the_customers_pseudonym(lost):
+    """GDPR export and erasure find orders by pseudonym, and `customers encrypt` skips an encrypted order."""
+    assert not lost.view("o1").order.placed.person.owner
+    lost.do(c.ResolveParcel("o1", resolution="replace", address=replace(OSLO, street="New Street 2")))
+    placed = lost.view("o1-R1").order.placed
+    assert placed.customer == placed.person.owner != "c1"
+
+
+def test_an_imported_pickup_order_is_exchanged_at_its_store_and_refunded_by_the_shop(stocked):
+    paid = (SettledElsewhere(by="Shopify", amount=4499),)
+    stocked.submit(service=Service.PICK_UP, pickup_at="north", settled=paid, payment_token="", shop_order_id="1")
+    stocked.do(c.MarkCollected("o1"))
+    stocked.take_back("o1", {2: 1}, "replace")
+    stocked.do(c.MarkCollected("o1-R1"))
+    effect = stocked.take_back("o1-R1", None)
+    assert (effect.refunded, effect.owed) == (None, eur(3000))
+    assert stocked.ledger("labels") == stocked.ledger("captures") == []

@@ -40,6 +40,7 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
     placed = replace(
         original,
         order_id=order_id,
+        customer=new.person.owner or original.customer,  # an unencrypted original holds the real customer ID
         person=new.person,
         country=new.country,
         lines=tuple(
