@@ -9,7 +9,7 @@ from msgspec import Meta, Struct, convert, structs, to_builtins
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import MAX_INTEGER, Id, Number
-from orderwright.application.commands.command import Command
+from orderwright.application.commands.command import Command, StockBatchCommand, StockCommand
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines
@@ -91,8 +91,9 @@ def command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
                 values[name] = tuple(map(structs.astuple, value))
             elif fields[name].annotation in _JSON_TYPES:  # a strict subclass would not equal the stored value
                 values[name] = convert(to_builtins(value), fields[name].annotation)
-        handler = context.backend.handler()
-        result = handler.execute(kind(**values), actor=context.actor, key=context.key, dry_run=dry_run)
+        command = kind(**values)
+        _check_warehouses(command, context.backend.warehouses)
+        result = context.backend.handler().execute(command, actor=context.actor, key=context.key, dry_run=dry_run)
         return CommandResponse(
             status=result.status,
             effect=result.effect,
@@ -120,6 +121,17 @@ def command_arguments(command: Command) -> dict[str, Any]:
             value = [row_type(*row) for row in (value.items() if isinstance(value, Mapping) else value)]
         arguments[name] = value
     return arguments
+
+
+def _check_warehouses(command: Command, configured: Sequence[str]) -> None:
+    """Refuse to add stock at a warehouse that cannot ship. Stock that is already there can be written off."""
+    for part in command.parts() if isinstance(command, StockBatchCommand) else [command]:
+        if configured and isinstance(part, StockCommand) and part.quantity > 0 and part.warehouse not in configured:
+            raise CommandRefused(
+                f"{part.warehouse!r} is not in the warehouses setting ({', '.join(configured)}), so its stock could "
+                "not ship; correct the ID or add the warehouse to the setting",
+                field="warehouse",
+            )
 
 
 def _json_type(field: inspect.Parameter) -> Any:  # noqa: ANN401 - a type annotation

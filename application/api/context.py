@@ -28,6 +28,8 @@ class Backend:
     store: EventReader
     models: ReadModelRouter
     tracking_url: TrackingUrl
+    warehouses: Sequence[str]
+    """The IDs of the warehouses that can ship. Empty if this process does not know them."""
     open_feed: Callable[[], EventFeed]
     keys: Callable[[], KeyStore]
     pseudonyms: Callable[[str], Sequence[str]]

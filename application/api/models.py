@@ -128,7 +128,7 @@ class StockLevel:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stock:
-    """The stock of one SKU. `available` is the sum over all warehouses."""
+    """The stock of one SKU. `available` is the sum over the configured warehouses."""
 
     sku: str
     available: int

@@ -20,7 +20,9 @@ _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
 def get_stock(context: Context, *, sku: Id) -> Stock:
     """Get the stock of a SKU. An unknown SKU has no units available."""
     levels = _levels(StockQuery(models=context.backend.models).levels(sku=stored_id(sku, "sku")))
-    return Stock(sku=sku, available=sum(level.available for level in levels), warehouses=levels)
+    configured = context.backend.warehouses
+    available = sum(level.available for level in levels if not configured or level.warehouse in configured)
+    return Stock(sku=sku, available=available, warehouses=levels)
 
 
 def list_stock(

@@ -22,8 +22,12 @@ __all__ = ["ApiTokens", "api_backend", "api_tokens"]
 T = TypeVar("T")
 
 
-def api_backend(runtime: Runtime) -> Backend:
-    """Connect to the database and return a thread-safe backend that closes with the runtime."""
+def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Backend:
+    """Connect to the database and return a thread-safe backend that closes with the runtime.
+
+    An application may have only the database URL. Its default for `warehouses` then says nothing about the pipeline.
+    """
+    knows_warehouses = has_pipeline_settings or "warehouses" in runtime.settings.model_fields_set
     storage, lock = runtime.storage, RLock()
     keys, database = _once(lock, storage.key_store), _once(lock, partial(_database, runtime))
 
@@ -43,6 +47,7 @@ def api_backend(runtime: Runtime) -> Backend:
         store=storage.store(),
         models=storage.read_models(),
         tracking_url=runtime.queries.tracking_url(),
+        warehouses=[warehouse.id for warehouse in runtime.settings.warehouses] if knows_warehouses else (),
         open_feed=runtime.open_feed,
         keys=keys,
         pseudonyms=pseudonyms,

@@ -60,7 +60,7 @@ class PostgresTransport:
     def _connected_backend(self) -> Backend:
         with self._lock:
             if self._backend is None:
-                self._backend = api_backend(self._runtime)
+                self._backend = api_backend(self._runtime, has_pipeline_settings=not self._owns_runtime)
             return self._backend
 
     def _run(self, function: Callable[[], T], name: str, timeout: float) -> T:

@@ -9,7 +9,8 @@ from tests.entrypoints.api.server import api_server
 
 
 @pytest.fixture(autouse=True)
-def _memory_broker(monkeypatch):
+def _settings(monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", "MAIN;WEST")
     monkeypatch.setenv("ORDERWRIGHT_BROKER_URL", "memory://")
 
 

@@ -12,6 +12,7 @@ import pytest
 from orderwright import (
     Accepted,
     AlreadyKnown,
+    Client,
     CommandRefused,
     NotFound,
     OutcomeUnknown,
@@ -108,6 +109,19 @@ def test_orders_are_listed_by_customer_in_pages(client, database):
     for name, value in [("cursor", first.next_cursor), ("customer_id", None), ("customer_id", ""), ("limit", 201)]:
         with pytest.raises(CommandRefused, match=name):
             client.list_orders(**{name: value})
+
+
+def test_stock_at_an_unconfigured_warehouse_is_refused_and_not_available(client, database, monkeypatch):
+    delivery = commands.ReceiveDelivery("d1", [("MAIN", "cup", 5), ("OLD", "cup", 2)])
+    for command in (delivery, commands.AdjustStock("OLD", "cup", 1, reason="found")):
+        with pytest.raises(CommandRefused, match="'OLD' is not in the warehouses setting"):
+            client.execute(command)
+    monkeypatch.delenv("ORDERWRIGHT_WAREHOUSES")
+    with Client.connect(database) as without_settings:
+        assert without_settings.execute(delivery).applied
+        catch_up(database)
+        assert (client.get_stock("cup").available, without_settings.get_stock("cup").available) == (5, 7)
+    assert client.execute(commands.AdjustStock("OLD", "cup", -2, reason="closed")).applied
 
 
 def test_stock_commands_change_the_stock_levels(client, database):
