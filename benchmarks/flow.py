@@ -193,7 +193,7 @@ def _place(number: int, store: PostgresStore, *, encrypted: bool = True) -> Appe
         expected={stream: 0},
         events=[(stream, placed)],
         meta=Meta(command_id=f"place:{placed.order_id}", correlation_id=placed.order_id),
-        wanted=list(processes.react(view, Policy())),
+        new_jobs=list(processes.react(view, Policy())),
     )
 
 

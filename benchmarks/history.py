@@ -151,7 +151,7 @@ def _place(order_id: str, number: int, at: datetime) -> AppendRequest:
         expected={stream: 0},
         events=[(stream, placed)],
         meta=Meta(command_id=f"place:{order_id}", correlation_id=order_id),
-        wanted=list(processes.react(view, Policy())),
+        new_jobs=list(processes.react(view, Policy())),
     )
 
 

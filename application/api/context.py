@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from orderwright.application.api.order_model import TrackingUrl
+from orderwright.application.api.order_response import TrackingUrl
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.dead_letters import DeadLetterManager
@@ -13,7 +13,7 @@ from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.ports.idempotency_keys import IdempotencyKeys
 from orderwright.application.ports.store import EventReader
-from orderwright.application.projections.read_models import ReadModelRouter
+from orderwright.application.projections.query_interface import ReadModelRouter
 from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.domain.errors import PermissionDenied
 

@@ -14,11 +14,11 @@ from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import Order, Page, Parcel
 from orderwright.application.api.operation import Id, Number, stored_id
-from orderwright.application.api.order_model import build_order
+from orderwright.application.api.order_response import build_order
 from orderwright.application.commands.command import check_warehouse
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
-from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.domain.errors import NotFound
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import order_id_of

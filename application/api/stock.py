@@ -10,7 +10,7 @@ from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import Page, Stock, StockLevel
 from orderwright.application.api.operation import Id, stored_id
 from orderwright.application.commands.command import check_warehouse
-from orderwright.application.projections.read_models import StockRow
+from orderwright.application.projections.query_interface import StockRow
 from orderwright.application.queries.stock import StockQuery
 from orderwright.domain.id_encoding import encode_id
 

@@ -7,18 +7,18 @@ Implementations must be thread-safe. A `dependency` argument is the name of an e
 
 from typing import Protocol
 
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class Gate(Protocol):
     """Hooks that run before and after every call to an external service."""
 
-    def admit(self, dependency: str, job: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
         ...
 
-    def report(self, dependency: str, job: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of an admitted call."""
         ...
 
@@ -61,10 +61,10 @@ class Breakers(Gate, Grants, Protocol):
 class AllClosed:
     """Null implementation of `Breakers` whose breakers never open."""
 
-    def admit(self, dependency: str, job: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Allow every call."""
 
-    def report(self, dependency: str, job: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
         """Ignore the result."""
 
     def limited(self) -> frozenset[str]:

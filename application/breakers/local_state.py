@@ -11,7 +11,7 @@ from datetime import datetime
 from orderwright.application.breakers.call_window import CallWindow, TripReason
 from orderwright.application.breakers.model import Breaker, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
-from orderwright.domain.process.jobs import Run
+from orderwright.domain.process.jobs import Job
 
 JobId = tuple[object, int]
 
@@ -88,7 +88,7 @@ class LocalBreakerState:
             self._tokens -= tokens
             return permits, tokens
 
-    def admit(self, job: Run, requests: int, now: datetime) -> None:
+    def admit(self, job: Job, requests: int, now: datetime) -> None:
         """Consume a grant for the job. Raises `BreakerOpen` if there is none."""
         with self._lock:
             breaker = self.breaker
@@ -105,7 +105,7 @@ class LocalBreakerState:
                     return
         raise BreakerOpen(breaker.dependency)
 
-    def pop_probe_permit(self, job: Run) -> Permit | None:
+    def pop_probe_permit(self, job: Job) -> Permit | None:
         """Remove and return the permit that the job's call used, if any."""
         if not self._probing:
             return None
@@ -113,7 +113,7 @@ class LocalBreakerState:
             return self._probing.pop((job.key, job.epoch), None)
 
     def record_call(
-        self, job: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int
+        self, job: Job, *, failed: bool, slow: bool, began: float, now: float, slot: int
     ) -> TripReason | None:
         """Add a call to the window, unless it began before the breaker entered its current state."""
         with self._lock:

@@ -157,7 +157,7 @@ class Trip:
 class RequestGrants:
     """A process requests permission for `wanted` calls."""
 
-    wanted: int
+    count: int
     holder: str
 
 

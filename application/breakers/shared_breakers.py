@@ -55,7 +55,7 @@ from orderwright.domain.errors import (
     StoreUnavailable,
     Unavailable,
 )
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 log = structlog.get_logger()
@@ -66,7 +66,7 @@ URGENT_REFRESH_S = 0.05
 OUTAGE_START_MARGIN = timedelta(seconds=5)
 
 
-class FleetBreakers:
+class SharedBreakers:
     """Database-backed implementation of `Breakers`. Thread-safe; blocks only on the store.
 
     The process that opens a breaker restores the retry attempts that jobs spent on the preceding failures. So does a
@@ -151,7 +151,7 @@ class FleetBreakers:
         if local is None:
             return requested
         with local.update_lock:
-            outputs = self._apply_shared(local, RequestGrants(wanted=requested + local.debt, holder=self._process))
+            outputs = self._apply_shared(local, RequestGrants(count=requested + local.debt, holder=self._process))
             granted = [output for output in outputs if isinstance(output, Granted)]
             return sum(local.add_grants(grant.count, grant.permits) for grant in granted)
 
@@ -165,12 +165,12 @@ class FleetBreakers:
             with local.update_lock:
                 self._apply_shared(local, ReturnGrants(permits=permits, tokens=tokens))
 
-    def admit(self, dependency: str, job: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless the call is allowed."""
         if dependency in self._limited:
             self._local_states[dependency].admit(job, requests, self._now())
 
-    def report(self, dependency: str, job: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of a call. Errors are only logged, so that the call's response is never lost."""
         local = self._local_states.get(dependency)
         if local is None or isinstance(error, BreakerOpen):
@@ -180,7 +180,7 @@ class FleetBreakers:
         except Exception:
             log.exception("failed to record a call in the circuit breaker", dependency=dependency)
 
-    def _report(self, local: LocalBreakerState, job: Run, error: Exception | None, elapsed_s: float) -> None:
+    def _report(self, local: LocalBreakerState, job: Job, error: Exception | None, elapsed_s: float) -> None:
         """Update the breaker, offloading store access so that it does not block other greenlets on this thread."""
         probe = local.pop_probe_permit(job)
         if _is_inconclusive(error):

@@ -98,13 +98,13 @@ def _open(breaker: Breaker, why: str, jitter: float, now: datetime, limits: Limi
 
 
 def _request_grants(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
-    if event.wanted <= 0 or breaker.is_paused(now):
+    if event.count <= 0 or breaker.is_paused(now):
         return breaker, ()
     match breaker.state:
         case State.CLOSED:
-            return breaker, (Granted(count=event.wanted),)
+            return breaker, (Granted(count=event.count),)
         case State.RECOVERING:
-            return _issue_tokens(breaker, event.wanted, now, limits)
+            return _issue_tokens(breaker, event.count, now, limits)
         case State.HALF_OPEN:
             return _issue_permits(breaker, event, now, limits)
         case State.OPEN:
@@ -125,7 +125,7 @@ def _half_open_if_due(breaker: Breaker, event: RequestGrants, now: datetime, lim
 def _issue_permits(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     active = _active_permits(breaker, now, limits)
     free = limits.permits - breaker.succeeded - breaker.failed - len(active)
-    count = min(event.wanted, free)
+    count = min(event.count, free)
     if count <= 0:
         return breaker, ()
     until = now + timedelta(seconds=limits.slow_services.get(breaker.dependency, limits.permit_s))

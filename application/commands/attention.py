@@ -9,7 +9,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundSettled, SettleRefund
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, OrderView, process_stream
-from orderwright.domain.process.attention import Item, money_owed, order_items
+from orderwright.domain.process.order_problems import Item, money_owed, order_items
 from orderwright.domain.process.steps.context import Changes, on_payment
 
 

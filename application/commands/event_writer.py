@@ -20,9 +20,9 @@ def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: 
         expected={stream: 0 for stream, _ in change.events} | dict(change.before.versions) | dict(stock_versions),
         events=change.events,
         meta=meta,
-        wanted=sorted(job for key, job in after.desired_runs.items() if key not in before.desired_runs),
-        dropped=sorted(before.desired_runs.keys() - after.desired_runs.keys()),
-        due_now=after.expedited(before.desired_runs),
+        new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in before.desired_jobs),
+        dropped=sorted(before.desired_jobs.keys() - after.desired_jobs.keys()),
+        due_now=after.expedited(before.desired_jobs),
     )
 
 

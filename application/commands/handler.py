@@ -227,7 +227,7 @@ class CommandHandler:
         return cache
 
     def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
-        due = [(job.key.step, job.key.order_id) for request in requests for job in request.wanted if job.due is None]
+        due = [(job.key.step, job.key.order_id) for request in requests for job in request.new_jobs if job.due is None]
         self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
 
 

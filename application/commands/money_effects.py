@@ -6,8 +6,8 @@ from orderwright.application.commands.command import Transition
 from orderwright.application.commands.result import Effect
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.balance import balance, refunds_due
 from orderwright.domain.process.capture_amounts import value_cancelled, value_handed_over, value_remaining
+from orderwright.domain.process.payment_balance import balance, refunds_due
 from orderwright.domain.process.payment_forecast import funding, to_charge, to_refund, to_release
 from orderwright.domain.process.scheduling import defers_capture
 from orderwright.domain.process.steps.context import require_placed

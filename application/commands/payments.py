@@ -13,8 +13,8 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
-from orderwright.domain.process.balance import refund_limit
 from orderwright.domain.process.capture_amounts import parcel_value
+from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.payment_sync import is_explained
 from orderwright.domain.process.steps import refunds, unpaid_parcels
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment

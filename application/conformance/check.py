@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from orderwright.application.conformance.formatting import describe
-from orderwright.application.conformance.runner import CheckFailed, CheckRunner, CheckSkipped
+from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain.errors import Misconfigured, Unavailable
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.runner import CheckFailed, CheckRunner, CheckSkipped
+from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Request
 

@@ -2,7 +2,7 @@
 
 from orderwright.application.conformance.check import Check
 from orderwright.application.conformance.common import authentication_check, idempotency_check
-from orderwright.application.conformance.runner import CheckRunner
+from orderwright.application.conformance.service_assertions import CheckRunner
 from orderwright.domain.outside import AssessRisk, RiskVerdict
 
 

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from orderwright.application.conformance.check import Check
 from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
-from orderwright.application.conformance.runner import CheckFailed, CheckRunner
+from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner
 from orderwright.domain.outside import (
     FollowPick,
     PickAccepted,

@@ -16,7 +16,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, OrderwrightError
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, StepRetried, steps
-from orderwright.domain.process.jobs import Run, RunKey
+from orderwright.domain.process.jobs import Job, JobKey
 from orderwright.domain.process.steps import Context
 from orderwright.domain.values import Money
 
@@ -49,32 +49,32 @@ def dry_run_message(record: DeadLetterRecord, messages: MessageRetrier) -> DryRu
     return DryRunResult(letter=record.id, subject=subject, outlook=description, would_run=True)
 
 
-def dry_run_step(record: DeadLetterRecord, job: RunKey, view: OrderView, context: Context) -> DryRunResult:
+def dry_run_step(record: DeadLetterRecord, job: JobKey, view: OrderView, context: Context) -> DryRunResult:
     """Apply the retry to the order in memory and predict what the step would do."""
     if view.order.placed is None:
         description = "there is no such order; the dead letter can only be discarded"
         return DryRunResult(letter=record.id, subject=str(job), outlook=description, would_run=False)
     event = StepRetried(step=job.step, part=job.part, ordinal=job.ordinal, by="", note="", at=context.now)
     after = processes.extend(view, processes.process_stream(job.order_id), [event])
-    desired_runs = processes.react(after, context.policy)
+    desired_jobs = processes.react(after, context.policy)
     job_names = tuple(
-        sorted(f"{desired.key.step.value} {desired.key.part}/{desired.key.ordinal}" for desired in desired_runs)
+        sorted(f"{desired.key.step.value} {desired.key.part}/{desired.key.ordinal}" for desired in desired_jobs)
     )
-    if job not in {desired.key for desired in desired_runs}:
+    if job not in {desired.key for desired in desired_jobs}:
         description = "the order no longer needs this step; a retry would only mark the dead letter obsolete"
         return DryRunResult(letter=record.id, subject=str(job), outlook=description, would_run=False, wants=job_names)
     return _begin_step(record, job, after, context, job_names)
 
 
 def _begin_step(
-    record: DeadLetterRecord, job: RunKey, view: OrderView, context: Context, desired_runs: tuple[str, ...]
+    record: DeadLetterRecord, job: JobKey, view: OrderView, context: Context, desired_jobs: tuple[str, ...]
 ) -> DryRunResult:
     try:
-        result = steps.begin(view, Run(job, 1, 0), context)
+        result = steps.begin(view, Job(job, 1, 0), context)
     except OrderwrightError as error:
         description = f"would fail again immediately: {error}"
         return DryRunResult(
-            letter=record.id, subject=str(job), outlook=description, would_run=False, wants=desired_runs
+            letter=record.id, subject=str(job), outlook=description, would_run=False, wants=desired_jobs
         )
     events = tuple(type(event).__name__ for _, stream_events in result.changes for event in stream_events)
     return DryRunResult(
@@ -87,7 +87,7 @@ def _begin_step(
         inquires_first=result.inquire,
         acts=result.may_resend,
         events=events,
-        wants=desired_runs,
+        wants=desired_jobs,
     )
 
 

@@ -14,14 +14,14 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 
 Change = tuple[str, Any]
 
 
 def plan_retry(
-    record: DeadLetterRecord, job: RunKey, context: DecisionContext, policy: Policy, operator: Operator
+    record: DeadLetterRecord, job: JobKey, context: DecisionContext, policy: Policy, operator: Operator
 ) -> Plan:
     """Plan to reschedule the job and reset its attempt and crash counts. A missing job queue row is recreated."""
     order = context.orders[job.order_id]
@@ -31,7 +31,7 @@ def plan_retry(
         step=job.step, part=job.part, ordinal=job.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
     request, after = _append_request(record, order, [_on_process(job, event)], "retry", policy, operator, revived=job)
-    if job not in after.desired_runs and not is_rejected_refund(after.view, job):  # a refund may be queued
+    if job not in after.desired_jobs and not is_rejected_refund(after.view, job):  # a refund may be queued
         return Plan(
             state=DeadLetterState.OBSOLETE,
             rejection="the order no longer needs this step (it has advanced or is being cancelled); marked obsolete",
@@ -42,7 +42,7 @@ def plan_retry(
 
 
 def plan_discard(
-    record: DeadLetterRecord, job: RunKey, context: DecisionContext, policy: Policy, operator: Operator
+    record: DeadLetterRecord, job: JobKey, context: DecisionContext, policy: Policy, operator: Operator
 ) -> Plan:
     """Plan to discard the job. Its order stays blocked until an operator cancels it or restores the dead letter."""
     event = StepDiscarded(
@@ -59,7 +59,7 @@ def plan_discard(
 
 
 def plan_restore(
-    record: DeadLetterRecord, job: RunKey, context: DecisionContext, policy: Policy, operator: Operator
+    record: DeadLetterRecord, job: JobKey, context: DecisionContext, policy: Policy, operator: Operator
 ) -> Plan:
     """Plan to reopen the discarded dead letter."""
     event = StepRestored(
@@ -73,7 +73,7 @@ def plan_restore(
 
 def plan_resolution(
     record: DeadLetterRecord,
-    job: RunKey,
+    job: JobKey,
     context: DecisionContext,
     policy: Policy,
     operator: Operator,
@@ -87,7 +87,7 @@ def plan_resolution(
         step=job.step, part=job.part, ordinal=job.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
     request, after = _append_request(record, order, [*changes, _on_process(job, event)], "conclude", policy, operator)
-    next_steps = ", ".join(sorted(key.step.value for key in after.desired_runs)) or "none"
+    next_steps = ", ".join(sorted(key.step.value for key in after.desired_jobs)) or "none"
     return Plan(
         request=request,
         state=DeadLetterState.CONCLUDED,
@@ -109,7 +109,7 @@ def _append_request(  # noqa: PLR0913 - the parts of an append request
     policy: Policy,
     operator: Operator,
     *,
-    revived: RunKey | None = None,
+    revived: JobKey | None = None,
 ) -> tuple[AppendRequest, LoadedOrder]:
     """Return the append request for these events and the resulting order state."""
     view = order.view
@@ -122,19 +122,19 @@ def _append_request(  # noqa: PLR0913 - the parts of an append request
         expected={stream: 0 for stream, _ in changes} | dict(order.view.versions),
         events=changes,
         meta=decision_meta(record, action, operator),
-        wanted=sorted(
-            desired for key, desired in after.desired_runs.items() if key not in order.desired_runs or key == revived
+        new_jobs=sorted(
+            desired for key, desired in after.desired_jobs.items() if key not in order.desired_jobs or key == revived
         ),
-        dropped=sorted(order.desired_runs.keys() - after.desired_runs.keys()),
-        revived=[revived] if revived and revived in after.desired_runs else [],
+        dropped=sorted(order.desired_jobs.keys() - after.desired_jobs.keys()),
+        revived=[revived] if revived and revived in after.desired_jobs else [],
     )
     return request, after
 
 
-def _on_process(job: RunKey, event: StepRetried | StepDiscarded | StepRestored) -> Change:
+def _on_process(job: JobKey, event: StepRetried | StepDiscarded | StepRestored) -> Change:
     return processes.process_stream(job.order_id), event
 
 
-def _wake_ups(request: AppendRequest, job: RunKey | None = None) -> list[tuple[str, str]]:
-    due = [(desired.key.step.value, desired.key.order_id) for desired in request.wanted if desired.due is None]
+def _wake_ups(request: AppendRequest, job: JobKey | None = None) -> list[tuple[str, str]]:
+    due = [(desired.key.step.value, desired.key.order_id) for desired in request.new_jobs if desired.due is None]
     return due if job is None else [*due, (job.step.value, job.order_id)]

@@ -48,7 +48,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.warehouse_selection import Warehouse
 
@@ -95,11 +95,11 @@ class DeadLetterManager:
         """Group the matching dead letters by cause, largest group first."""
         return self.dead_letters.groups(criteria, limit=limit)
 
-    def get(self, letter_id: int) -> DeadLetterRecord:
+    def get(self, dead_letter_id: int) -> DeadLetterRecord:
         """Return a dead letter with its body. Raises `CommandRefused` if it does not exist."""
-        records = self.dead_letters.get([letter_id])
+        records = self.dead_letters.get([dead_letter_id])
         if not records:
-            raise NotFound(f"there is no dead letter {letter_id}")
+            raise NotFound(f"there is no dead letter {dead_letter_id}")
         return records[0]
 
     def history(self, record: DeadLetterRecord) -> list[RecordedEvent]:
@@ -117,9 +117,11 @@ class DeadLetterManager:
         context = self._load_context(records)
         return [self._dry_run(record, context) for record in records]
 
-    def preview_resolution(self, letter_id: int, *, happened: bool, reference: str, taken: bool) -> tuple[str, ...]:
+    def preview_resolution(
+        self, dead_letter_id: int, *, happened: bool, reference: str, taken: bool
+    ) -> tuple[str, ...]:
         """Describe the order events that `resolve` would record, without changing anything."""
-        record = self.get(letter_id)
+        record = self.get(dead_letter_id)
         context = self._load_context([record])
         if error := context.read_error(record):
             raise CommandRefused(error)
@@ -165,7 +167,7 @@ class DeadLetterManager:
 
     def resolve(
         self,
-        letter_id: int,
+        dead_letter_id: int,
         happened: bool,  # noqa: FBT001 - the outcome being recorded
         reference: str,
         operator: Operator,
@@ -193,12 +195,12 @@ class DeadLetterManager:
                 request=structs.replace(resolution.request, expected={**resolution.request.expected, **versions}),
             )
 
-        return self._decide([letter_id], plan, operator)[0]
+        return self._decide([dead_letter_id], plan, operator)[0]
 
-    def edit(self, letter_id: int, body: bytes, operator: Operator) -> int:
+    def edit(self, dead_letter_id: int, body: bytes, operator: Operator) -> int:
         """Copy a message with a new body and return the copy's ID. The consumer's validation must accept the body."""
         _validate_reason(operator)
-        record = self.get(letter_id)
+        record = self.get(dead_letter_id)
         if record.run is not None:
             raise CommandRefused("a failed job has no message to edit; correct the order, then retry the dead letter")
         if record.state is not DeadLetterState.OPEN:
@@ -239,11 +241,11 @@ class DeadLetterManager:
                 for record in records
             }
             pending = self._write(plans, operators, outcomes)
-        for letter_id in unique_ids:
-            busy = letter_id in pending
+        for dead_letter_id in unique_ids:
+            busy = dead_letter_id in pending
             message = "the order was modified concurrently; try again" if busy else "there is no such dead letter"
-            outcomes.setdefault(letter_id, Outcome(letter=letter_id, done=False, message=message))
-        return [outcomes[letter_id] for letter_id in unique_ids]
+            outcomes.setdefault(dead_letter_id, Outcome(letter=dead_letter_id, done=False, message=message))
+        return [outcomes[dead_letter_id] for dead_letter_id in unique_ids]
 
     def _write(
         self,
@@ -256,10 +258,10 @@ class DeadLetterManager:
         with self.dead_letters.transaction() as decision:
             decision.lock(sorted({record.run.order_id for record, _ in plans.values() if record.run}))
             current = decision.get_for_update(list(plans))
-            for letter_id, (record, _) in plans.items():
-                if (current[letter_id].state, current[letter_id].deaths) != (record.state, record.deaths):
-                    outcomes[letter_id] = Outcome(
-                        letter=letter_id, done=False, message=_conflict_message(current[letter_id])
+            for dead_letter_id, (record, _) in plans.items():
+                if (current[dead_letter_id].state, current[dead_letter_id].deaths) != (record.state, record.deaths):
+                    outcomes[dead_letter_id] = Outcome(
+                        letter=dead_letter_id, done=False, message=_conflict_message(current[dead_letter_id])
                     )
             applicable = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
             self._publish([plan.message for plan in applicable.values() if plan.message])
@@ -276,7 +278,7 @@ class DeadLetterManager:
 
     def _resolution(
         self, record: DeadLetterRecord, context: DecisionContext, reference: str, *, happened: bool, taken: bool
-    ) -> tuple[RunKey, list[failed_job_actions.Change], dict[str, int]]:
+    ) -> tuple[JobKey, list[failed_job_actions.Change], dict[str, int]]:
         """Return the job, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
             raise CommandRefused(
@@ -335,7 +337,7 @@ class DeadLetterManager:
         )
         return dry_run_step(record, record.run, loaded.view, step_context)
 
-    def _stock_streams(self, view: processes.OrderView, job: RunKey) -> set[str]:
+    def _stock_streams(self, view: processes.OrderView, job: JobKey) -> set[str]:
         return steps.stock_to_begin(view, job, self.warehouses) if view.order.placed else set()
 
     def _load_stock(self, streams: set[str]) -> StockBook:
@@ -359,8 +361,8 @@ def _summaries(changes: Sequence[failed_job_actions.Change]) -> tuple[str, ...]:
     )
 
 
-def _note(letter_id: int, state: DeadLetterState, operator: Operator) -> Resolution:
-    return Resolution(letter_id=letter_id, state=state, by=operator.by, reason=operator.reason)
+def _note(dead_letter_id: int, state: DeadLetterState, operator: Operator) -> Resolution:
+    return Resolution(dead_letter_id=dead_letter_id, state=state, by=operator.by, reason=operator.reason)
 
 
 def _reject_unreadable(record: DeadLetterRecord, context: DecisionContext) -> Plan | None:

@@ -9,7 +9,7 @@ from orderwright.domain.dead_letter_events import DeadLetterEvent, dead_letter_s
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
@@ -49,7 +49,7 @@ def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
     return _JOB.format(id=record.id, order=shell_quote_id(record.run.order_id))
 
 
-def _unknown_outcome_advice(record: DeadLetterRecord, job: RunKey, view: OrderView, manual: ManualResolution) -> str:
+def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderView, manual: ManualResolution) -> str:
     operation = view.payment.open
     amount = f" of {format_money(operation.amount)}" if operation and operation.amount else ""
     key = f" The idempotency key was {operation.key}." if operation else ""

@@ -2,11 +2,11 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from orderwright.application.doctor import snapshots
+from orderwright.application.doctor import stock_snapshots
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
-from orderwright.application.projections.read_models import Difference
+from orderwright.application.projections.query_interface import Difference
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
@@ -17,7 +17,7 @@ Progress = Callable[[int, int], object]
 
 def examine(
     store: EventReader,
-    stock: snapshots.Snapshots,
+    stock: stock_snapshots.Snapshots,
     diagnosis: OrderDiagnosis,
     verify_read_models: Callable[[], Sequence[Difference]],
     on_progress: Progress,
@@ -31,7 +31,7 @@ def examine(
     yield _streams(diagnosis.broken_streams())
     yield _tracking(diagnosis.shared_tracking())
     yield _stock(store, on_progress)
-    yield snapshots.examine(stock)
+    yield stock_snapshots.examine(stock)
     yield _read_models(verify_read_models())
 
 

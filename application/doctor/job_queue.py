@@ -39,7 +39,7 @@ def _processes(names: Sequence[str]) -> Finding:
 
 
 def _backlog(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Finding]:
-    jobs = diagnosis.job_counts(resting=blocked_steps)
+    jobs = diagnosis.job_counts(blocked_steps=blocked_steps)
     why = f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead"
     yield Finding(check="work list", state="ok", why=why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:

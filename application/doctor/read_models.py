@@ -6,7 +6,7 @@ from dataclasses import replace
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.projections.read_models import ProjectionStatus, ReadModels
+from orderwright.application.projections.query_interface import ProjectionStatus, ReadModels
 from orderwright.domain.id_encoding import decode_id
 
 CHECK = "order rows"

@@ -34,7 +34,7 @@ from orderwright.application.ports.store import (
 )
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.warehouse_selection import Warehouse
 
@@ -99,7 +99,7 @@ class BatchProcessor:
         streams: set[str] = set()
         for order_id in order_ids:
             if loaded := self.orders.get(order_id):
-                needed = steps.stock_to_begin(loaded.view, RunKey(order_id, Step.ALLOCATE), self.warehouses)
+                needed = steps.stock_to_begin(loaded.view, JobKey(order_id, Step.ALLOCATE), self.warehouses)
                 streams |= {stream for stream in needed if stream not in self.stock}
             if len(streams) > MAX_UNCACHED_STREAMS:
                 break
@@ -201,7 +201,7 @@ class BatchProcessor:
             for order_id, order_inputs in inputs.items()
         ]
         reach("before_append")
-        append_results = self._append_changes(store, results, options.holder)
+        append_results = self._append_changes(store, results, options.owner)
         for result, append_result in zip(results, append_results, strict=True):
             order_id = result.append_request.lock
             if append_result.outcome == "appended":

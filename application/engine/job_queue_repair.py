@@ -19,7 +19,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.jobs import DesiredRun, RunKey
+from orderwright.domain.process.jobs import DesiredJob, JobKey
 
 PAGE = 500
 TIMEOUT_S = 30.0
@@ -31,7 +31,7 @@ Progress = Callable[[int, int], object]
 class JobQueueStore(EventReader, Protocol):
     """The store operations needed to rebuild the job queue."""
 
-    def enqueue_missing(self, jobs: Iterable[DesiredRun]) -> int: ...
+    def enqueue_missing(self, jobs: Iterable[DesiredJob]) -> int: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +66,7 @@ def rebuild_job_queue(
 def audit(
     store: EventReader,
     policy: Policy,
-    missing: Callable[[Iterable[RunKey]], Sequence[RunKey]],
+    missing: Callable[[Iterable[JobKey]], Sequence[JobKey]],
     *,
     on_progress: Progress = lambda _done, _total: None,
 ) -> Iterator[StuckOrder]:
@@ -80,7 +80,7 @@ def audit(
 def find_stuck_orders(
     store: EventReader,
     policy: Policy,
-    missing: Callable[[Iterable[RunKey]], Sequence[RunKey]],
+    missing: Callable[[Iterable[JobKey]], Sequence[JobKey]],
     order_ids: Sequence[str],
 ) -> Iterable[StuckOrder]:
     """Reload these orders and return those that are stuck."""
@@ -124,14 +124,14 @@ def read_views(store: EventReader, order_ids: Sequence[str]) -> list[OrderView]:
     return list(views.values())
 
 
-def _expected_jobs(view: OrderView, policy: Policy) -> list[DesiredRun]:
+def _expected_jobs(view: OrderView, policy: Policy) -> list[DesiredJob]:
     """Return the jobs that should be queued. Exclude discarded dead letters, which a new row would retry."""
     discarded = view.process.discarded
     return [job for job in processes.react(view, policy) if job.key[1:] not in discarded]
 
 
 def _find_stuck(
-    views: Sequence[OrderView], policy: Policy, missing: Callable[[Iterable[RunKey]], Sequence[RunKey]]
+    views: Sequence[OrderView], policy: Policy, missing: Callable[[Iterable[JobKey]], Sequence[JobKey]]
 ) -> dict[str, StuckOrder]:
     stuck = {view.order_id: _explain_stuck(view, policy) for view in views if processes.is_stuck(view, policy)}
     required = [job.key for view in views for job in _expected_jobs(view, policy)]

@@ -13,13 +13,13 @@ from typing import Any, Self
 from msgspec import Struct
 
 from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider
-from orderwright.application.ports.store import AppendRequest, LeaseOwner, Meta, RecordedEvent, RunDisposition
+from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner, Meta, RecordedEvent
 from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy, StepFailed, steps
-from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.steps import Context, StepResult
 
 
@@ -30,7 +30,7 @@ class Call:
     If `act` is false, only look up the status of an earlier attempt. `act_within` limits how late it may be sent.
     """
 
-    run: Run
+    run: Job
     request: Request
     inquire: bool
     act: bool = True
@@ -42,10 +42,10 @@ class Call:
 class Inputs:
     """The jobs to start and the service responses to record for one order."""
 
-    to_start: list[Run] = field(default_factory=list)
-    responses: list[tuple[Run, Answer | Exception]] = field(default_factory=list)
+    to_start: list[Job] = field(default_factory=list)
+    responses: list[tuple[Job, Answer | Exception]] = field(default_factory=list)
 
-    def runs(self) -> list[Run]:
+    def jobs(self) -> list[Job]:
         """Return the jobs of all inputs."""
         return [*self.to_start, *(job for job, _ in self.responses)]
 
@@ -54,19 +54,19 @@ class LoadedOrder(Struct, frozen=True, kw_only=True):
     """An order's state and the jobs that the process manager requires for it."""
 
     view: OrderView
-    desired_runs: Mapping[RunKey, DesiredRun]
+    desired_jobs: Mapping[JobKey, DesiredJob]
     traceparent: str = ""
 
     @classmethod
     def of(cls, view: OrderView, policy: Policy, traceparent: str = "") -> Self:
         """Derive the required jobs from the view."""
-        desired_runs = {desired.key: desired for desired in processes.react(view, policy)}
-        return cls(view=view, desired_runs=desired_runs, traceparent=traceparent)
+        desired_jobs = {desired.key: desired for desired in processes.react(view, policy)}
+        return cls(view=view, desired_jobs=desired_jobs, traceparent=traceparent)
 
-    def expedited(self, before: Mapping[RunKey, DesiredRun]) -> list[str]:
+    def expedited(self, before: Mapping[JobKey, DesiredJob]) -> list[str]:
         """Return this order's ID in a list if a previously delayed job is now due, otherwise an empty list."""
         expedited = any(
-            desired.due is None and key in before and before[key].due for key, desired in self.desired_runs.items()
+            desired.due is None and key in before and before[key].due for key, desired in self.desired_jobs.items()
         )
         return [self.view.order_id] if expedited else []
 
@@ -77,10 +77,10 @@ class AdvanceResult(Struct, frozen=True, kw_only=True):
     append_request: AppendRequest
     order: LoadedOrder
     calls: tuple[Call, ...]
-    deferred: tuple[Run, ...]
-    finished: tuple[RunKey, ...]
+    deferred: tuple[Job, ...]
+    finished: tuple[JobKey, ...]
     wake_ups: tuple[tuple[Step, str], ...]
-    follow_ups: Collection[RunKey]
+    follow_ups: Collection[JobKey]
     """The jobs that this worker started without claiming them from the job queue."""
 
 
@@ -99,18 +99,18 @@ class RunnerOptions:
     """
 
     steps: frozenset[Step]
-    holder: LeaseOwner
+    owner: LeaseOwner
     actor: str
     retry_decider: RetryDecider
     carry: bool = True
     has_capacity: Callable[[Step], bool] = unlimited_capacity
 
 
-def failure_disposition(decision: Retry | GiveUp, job: Run) -> RunDisposition:
+def failure_disposition(decision: Retry | GiveUp, job: Job) -> JobDisposition:
     """Convert a retry decision to the job queue update for the failed job."""
     if isinstance(decision, GiveUp):
-        return RunDisposition(key=job.key, epoch=job.epoch, state="dead", error=decision.reason)
-    return RunDisposition(
+        return JobDisposition(key=job.key, epoch=job.epoch, state="dead", error=decision.reason)
+    return JobDisposition(
         key=job.key,
         epoch=job.epoch,
         state="ready",
@@ -154,7 +154,7 @@ def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, options:
 
 class _OrderRunner:
     def __init__(self, order: LoadedOrder, context: Context, options: RunnerOptions) -> None:
-        self._initial_jobs = order.desired_runs
+        self._initial_jobs = order.desired_jobs
         self._view = order.view
         self._traceparent = order.traceparent
         self._loaded: LoadedOrder | None = order
@@ -162,39 +162,39 @@ class _OrderRunner:
         self._options = options
         self._events: list[tuple[str, Any]] = []
         self._expected = dict(order.view.versions)
-        self._calls: dict[RunKey, Call] = {}
-        self._rescheduled: dict[RunKey, StepResult] = {}
-        self._failures: dict[RunKey, Retry | GiveUp] = {}
-        self._carried: dict[RunKey, Run] = {}
-        self._deferred: list[Run] = []
-        self._left_for_others: set[RunKey] = set()
+        self._calls: dict[JobKey, Call] = {}
+        self._rescheduled: dict[JobKey, StepResult] = {}
+        self._failures: dict[JobKey, Retry | GiveUp] = {}
+        self._carried: dict[JobKey, Job] = {}
+        self._deferred: list[Job] = []
+        self._left_for_others: set[JobKey] = set()
         self._stock_before = context.stock.savepoint()
 
-    def conclude(self, job: Run, response: Answer | Exception) -> None:
+    def conclude(self, job: Job, response: Answer | Exception) -> None:
         if isinstance(response, Exception):
             # Ignore errors of obsolete jobs. A job whose call may have taken effect never becomes obsolete.
-            if job.key in self._current().desired_runs:
+            if job.key in self._current().desired_jobs:
                 self._handle_error(job, response)
             return
         self._attempt(job, lambda: steps.conclude(self._view, job, response, self._context))
 
-    def begin(self, job: Run) -> None:
+    def begin(self, job: Job) -> None:
         if self._view.order.placed is None:
             self._failures[job.key] = GiveUp(reason="there is no such order")  # no stream to record StepFailed in
-        elif job.key not in (required := self._current().desired_runs):
+        elif job.key not in (required := self._current().desired_jobs):
             return
         elif (decision := self._options.retry_decider.crashed(job)) is not None:
             self._give_up(job, decision)
         else:
             self._attempt(job, lambda: steps.begin(self._view, job, self._context))
-            if job.key in self._calls and required == {job.key: DesiredRun(job.key)}:
+            if job.key in self._calls and required == {job.key: DesiredJob(job.key)}:
                 # Recording that a call is starting does not change the required jobs, so do not derive them again.
-                self._loaded = LoadedOrder(view=self._view, desired_runs=required, traceparent=self._traceparent)
+                self._loaded = LoadedOrder(view=self._view, desired_jobs=required, traceparent=self._traceparent)
 
     def start_next_jobs(self) -> None:
         """Start newly required jobs until no more appear."""
         while True:
-            required = self._current().desired_runs
+            required = self._current().desired_jobs
             claimable = [
                 key
                 for key in sorted(required.keys() - self._initial_jobs)
@@ -203,7 +203,7 @@ class _OrderRunner:
             if not claimable:
                 return
             for key in claimable:
-                job = Run(key, 1, self._options.holder.epoch)
+                job = Job(key, 1, self._options.owner.epoch)
                 self._carried[key] = job
                 stock = steps.stock_to_begin(self._view, key, self._context.warehouses)
                 if any(stream not in self._context.stock for stream in stock):
@@ -211,7 +211,7 @@ class _OrderRunner:
                 else:
                     self.begin(job)
 
-    def _can_claim(self, key: RunKey) -> bool:
+    def _can_claim(self, key: JobKey) -> bool:
         claimable = key.step in self._options.steps and key not in self._carried and key not in self._left_for_others
         if claimable and not self._options.has_capacity(key.step):
             self._left_for_others.add(key)
@@ -219,7 +219,7 @@ class _OrderRunner:
         return claimable
 
     def result(self, inputs: Inputs) -> AdvanceResult:
-        required, jobs = self._current().desired_runs, inputs.runs()
+        required, jobs = self._current().desired_jobs, inputs.jobs()
         touched = {job.key: job for job in jobs}
         self._fail_jobs_without_progress(touched, required)
         settled = [self._disposition(job, required) for job in touched.values()]
@@ -235,7 +235,7 @@ class _OrderRunner:
             events=self._events,
             meta=self._meta(jobs[0]),
             settled=settled,
-            wanted=new_jobs,
+            new_jobs=new_jobs,
             carried=frozenset(carried),
             dropped=sorted(key for key in before if key not in required and key not in touched),
             due_now=waiting,
@@ -257,7 +257,7 @@ class _OrderRunner:
             ),
         )
 
-    def _fail_jobs_without_progress(self, touched: Mapping[RunKey, Run], required: Collection[RunKey]) -> None:
+    def _fail_jobs_without_progress(self, touched: Mapping[JobKey, Job], required: Collection[JobKey]) -> None:
         """Fail jobs that did nothing but are still required, because they would repeat forever."""
         for key, job in touched.items():
             if key in required and not (key in self._calls or key in self._rescheduled or key in self._failures):
@@ -274,7 +274,7 @@ class _OrderRunner:
             self._loaded = LoadedOrder.of(self._view, self._context.policy, self._traceparent)
         return self._loaded
 
-    def _attempt(self, job: Run, step: Callable[[], StepResult]) -> None:
+    def _attempt(self, job: Job, step: Callable[[], StepResult]) -> None:
         stock = self._context.stock.savepoint()
         try:
             reach("in_turn", job.key.order_id)
@@ -312,7 +312,7 @@ class _OrderRunner:
         if step_result.changes:
             self._loaded = None
 
-    def _handle_error(self, job: Run, error: Exception) -> None:
+    def _handle_error(self, job: Job, error: Exception) -> None:
         if job.key in self._carried:
             return  # its row is inserted as ready; the failure counts once a worker claims it
         decision = self._options.retry_decider.decide(error, job, self._context.now)
@@ -323,13 +323,13 @@ class _OrderRunner:
             self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
         self._failures[job.key] = decision
 
-    def _give_up(self, job: Run, decision: GiveUp) -> None:
+    def _give_up(self, job: Job, decision: GiveUp) -> None:
         if decision.unknown:
             self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
         self._apply(self._step_failed(job, decision))
         self._failures[job.key] = decision
 
-    def _step_failed(self, job: Run, decision: GiveUp) -> StepResult:
+    def _step_failed(self, job: Job, decision: GiveUp) -> StepResult:
         key = job.key
         failed = StepFailed(
             step=key.step,
@@ -342,22 +342,22 @@ class _OrderRunner:
         )
         return StepResult(changes=((processes.process_stream(key.order_id), (failed,)),))
 
-    def _disposition(self, job: Run, required: Collection[RunKey]) -> RunDisposition:
+    def _disposition(self, job: Job, required: Collection[JobKey]) -> JobDisposition:
         key, epoch = job.key, job.epoch
         decision = self._failures.get(key)
         if decision is not None:
             return failure_disposition(decision, job)
         if key not in required:
-            return RunDisposition(key=key, epoch=epoch, state="done")
+            return JobDisposition(key=key, epoch=epoch, state="done")
         if key in self._calls:
-            return RunDisposition(key=key, epoch=epoch, state="running")
+            return JobDisposition(key=key, epoch=epoch, state="running")
         if key in self._rescheduled:
             again_after = self._rescheduled[key].again_after
             assert again_after is not None  # noqa: S101 - checked in `_attempt`
-            return RunDisposition(key=key, epoch=epoch, state="answered", due_in=again_after)
+            return JobDisposition(key=key, epoch=epoch, state="answered", due_in=again_after)
         raise AssertionError(f"{key} has no disposition")
 
-    def _meta(self, cause: Run) -> Meta:
+    def _meta(self, cause: Job) -> Meta:
         key = str(cause.key)
         return Meta(
             command_id=f"{key}@{cause.epoch}",

@@ -31,7 +31,7 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 MAX_CRASHES = 5
@@ -82,7 +82,7 @@ class RetryPolicy:
         floor = min(max(at_least_s or 0.0, MIN_DELAY_S), MAX_RETRY_AFTER_S)
         return timedelta(seconds=floor + ceiling * random())
 
-    def is_exhausted(self, job: Run, now: datetime) -> bool:
+    def is_exhausted(self, job: Job, now: datetime) -> bool:
         """Return whether the job has exhausted its attempts or passed its deadline."""
         age_s = (now - job.failing_since).total_seconds() if job.failing_since else 0.0
         return job.attempts >= self.attempts or age_s > self.deadline_s
@@ -126,7 +126,7 @@ class RetryDecider:
     outliers: frozenset[tuple[str, str]] = frozenset()
     may_retry: Callable[[str], bool] = unlimited
 
-    def decide(self, error: Exception, job: Run, now: datetime) -> Retry | GiveUp:
+    def decide(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
         """Return when to retry the job, or `GiveUp` if it needs an operator."""
         if isinstance(error, (Poison, CommandRefused)):
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
@@ -143,21 +143,21 @@ class RetryDecider:
             return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
         return self._retry(error, job, counts=not exempt)
 
-    def crashed(self, job: Run) -> GiveUp | None:
+    def crashed(self, job: Job) -> GiveUp | None:
         """Give up on a job that has crashed too many workers. Its external call may have taken effect."""
         if job.crashes <= MAX_CRASHES:
             return None
         reason = f"workers crashed while processing this job, {job.crashes} times in a row"
         return GiveUp(reason=reason, unknown=job.key.step in DEPENDENCY)
 
-    def _repeat_once(self, error: OutcomeUnknown, job: Run, now: datetime) -> Retry | GiveUp:
+    def _repeat_once(self, error: OutcomeUnknown, job: Job, now: datetime) -> Retry | GiveUp:
         """Retry only a first attempt, and count it even during an outage: every attempt may deliver a copy."""
         policy = self.retries.of(job.key.step)
         if job.attempts > 1 or policy.is_exhausted(job, now):
             return GiveUp(reason=_describe(error), unknown=True)
         return Retry(due_in=policy.wait(1, self.random), keep_attempt=True, unknown=True, reason=_describe(error))
 
-    def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, job: Run) -> Retry:
+    def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, job: Job) -> Retry:
         """Delay the job without counting an attempt: nothing was executed, and the cause is not specific to it."""
         if isinstance(error, BreakerOpen):
             wait, parked_on = timedelta(0), error.dependency
@@ -167,7 +167,7 @@ class RetryDecider:
             wait, parked_on = self.retries.of(job.key.step).wait(1, self.random, error.retry_after_s), ""
         return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_describe(error), parked_on=parked_on)
 
-    def _retry(self, error: Exception, job: Run, *, counts: bool) -> Retry:
+    def _retry(self, error: Exception, job: Job, *, counts: bool) -> Retry:
         policy, dependency = self.retries.of(job.key.step), DEPENDENCY.get(job.key.step)
         attempts = min(job.attempts, 4) if isinstance(error, Unavailable) else job.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))

@@ -8,7 +8,7 @@ from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.application.support.trace_context import use_traceparent
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.outside import Answer, PaymentDeclined, Refused
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 
 CALL_OUTCOMES = ("ok", "declined", "rate_limited", "unavailable", "unknown", "error")
 JOB_OUTCOMES = ("completed", "waiting", "retry", "dead_letter")
@@ -72,7 +72,7 @@ def call_outcome(response: Answer | Exception) -> str:
     return "unavailable" if isinstance(response, Transient) else "error"
 
 
-def job_outcomes(result: AdvanceResult) -> Iterator[tuple[RunKey, str]]:
+def job_outcomes(result: AdvanceResult) -> Iterator[tuple[JobKey, str]]:
     """Yield each job attempt that ended in this commit, with one of `JOB_OUTCOMES`."""
     for job in result.append_request.settled:
         if job.state == "done":
@@ -82,5 +82,5 @@ def job_outcomes(result: AdvanceResult) -> Iterator[tuple[RunKey, str]]:
         elif job.state != "running":
             yield job.key, "retry" if job.state == "ready" and not job.parked_on else "waiting"
     for key in result.follow_ups:
-        if key not in result.order.desired_runs:  # it completed in memory and never had a row in the job queue
+        if key not in result.order.desired_jobs:  # it completed in memory and never had a row in the job queue
             yield key, "completed"

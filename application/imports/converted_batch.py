@@ -4,12 +4,12 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from orderwright.application.imports.amounts import TotalMismatch
+from orderwright.application.imports.order_conversion import ShopOrder, SkipReason
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.shop_order import ShopOrder, SkipReason
 from orderwright.application.intake.submit_report import RejectedLine, Tally, Writer
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order
-from orderwright.application.support.json_documents import NumberedLine
+from orderwright.application.support.json_stream_splitter import NumberedLine
 
 _TOO_LARGE = (FieldError(field="order", reason="exceeds the size limit for one order; check the order ID column"),)
 

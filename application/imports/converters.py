@@ -8,9 +8,9 @@ import orjson
 from orderwright.application.imports.json_file import unwrap_orders
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.mapping import builtin_mapping
-from orderwright.application.imports.shop_order import ExportedOrder, ImportOptions, ShopOrder, convert
+from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
+from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.imports.shopify import ShopifyOrder
-from orderwright.application.imports.table_order import Layout, TableOrder, unescape
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.submission.errors import unreadable
 from orderwright.application.submission.parse import encode_order, parse_order

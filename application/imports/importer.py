@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.shop_changes import FlagShopChange
 from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
+from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.shop_order import ShopOrder
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.intake.submit import Acceptor, Stop, SubmitSettings, store_with_retries
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.submission import FieldError, content_hash
-from orderwright.application.support.json_documents import NumberedLine
+from orderwright.application.support.json_stream_splitter import NumberedLine
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream

@@ -9,13 +9,13 @@ import orjson
 
 from orderwright.application.imports.grouping import MAX_ORDER_BYTES, RecordGroups
 from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.shop_order import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.shopify import ShopifyOrder
-from orderwright.application.imports.values import parse_date
+from orderwright.application.imports.value_parsers import parse_date
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.intake.submit_report import RejectedLine
-from orderwright.application.support.json_documents import NumberedLine, read_documents
+from orderwright.application.support.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.support.text_files import CHUNK, as_utf8
 from orderwright.domain.errors import CommandRefused
 

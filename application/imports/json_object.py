@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from decimal import Decimal
 
-from orderwright.application.imports.values import parse_amount, parse_boolean, parse_quantity
+from orderwright.application.imports.value_parsers import parse_amount, parse_boolean, parse_quantity
 from orderwright.domain.errors import CommandRefused
 
 

@@ -4,16 +4,16 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from orderwright.application.imports.detection import detect_format, read_start
 from orderwright.application.imports.draft_mapping import draft_mapping
+from orderwright.application.imports.format_detection import detect_format, read_start
 from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.json_file import READERS, JsonFile
 from orderwright.application.imports.mapping import TableMapping, builtin_mapping
+from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.imports.order_file import NativeFile, OrderFile
-from orderwright.application.imports.shop_order import ImportOptions
-from orderwright.application.imports.table_file import TableFile
+from orderwright.application.imports.spreadsheet_file import TableFile
 from orderwright.application.support.csv_reader import header_candidates, normalize_header
-from orderwright.application.support.json_documents import EndlessLineError
+from orderwright.application.support.json_stream_splitter import EndlessLineError
 from orderwright.application.support.text_files import TextLines, UnreadableTextError
 from orderwright.application.support.xlsx_reader import SIGNATURES, XlsxLines
 from orderwright.domain.errors import CommandRefused

@@ -4,8 +4,8 @@ from functools import cached_property
 
 from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine
 from orderwright.application.imports.json_object import JsonObject
-from orderwright.application.imports.shop_order import Details, ExportedOrder, SkipReason, is_tip
-from orderwright.application.imports.values import parse_currency
+from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason, is_tip
+from orderwright.application.imports.value_parsers import parse_currency
 from orderwright.domain.errors import CommandRefused
 
 _FINANCIAL_STATUSES = {

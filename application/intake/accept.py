@@ -184,7 +184,7 @@ class Intake:
             if result.outcome == "appended"
         ]
         self._wake_workers(
-            [(job.key.step, event.order_id) for event, request in new for job in request.wanted if job.due is None]
+            [(job.key.step, event.order_id) for event, request in new for job in request.new_jobs if job.due is None]
         )
         return {event.order_id: Order(placed=event, holds={}) for event, _ in new}
 
@@ -206,7 +206,7 @@ class Intake:
                 actor=self._actor,
                 traceparent=traceparent,
             ),
-            wanted=tuple(react(view, self._policy)),
+            new_jobs=tuple(react(view, self._policy)),
         )
 
     def _load_orders(self, order_ids: Sequence[str]) -> dict[str, Order]:

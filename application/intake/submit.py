@@ -18,7 +18,7 @@ from orderwright.application.intake.prefetch import Prefetcher
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
 from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import IntakeClosed, StoreUnavailable
 

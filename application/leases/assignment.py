@@ -25,14 +25,14 @@ def quota(names: int, members: int, rank: int) -> int:
 
 
 def plan_rebalance(
-    *, names: Collection[str], mine: AbstractSet[str], free: Collection[str], rank: int, members: int
+    *, names: Collection[str], held: AbstractSet[str], free: Collection[str], rank: int, members: int
 ) -> RebalancePlan:
     """Compute one member's changes. It may still own partitions that no longer exist; those are released.
 
     A partition is named `PROJECTION` or `PROJECTION/NUMBER`. Partitions with the same number cover the same events, so
     they go to one process where possible, which then reads those events only once.
     """
-    owned = mine & set(names)
+    owned = held & set(names)
     target = quota(len(names), members, rank)
     count_by_number = Counter(map(partition_number, owned))
     kept = sorted(owned, key=lambda name: (-count_by_number[partition_number(name)], partition_number(name), name))[
@@ -42,7 +42,7 @@ def plan_rebalance(
     candidates = sorted(
         free, key=lambda name: (partition_number(name) not in kept_numbers, partition_number(name), name)
     )
-    return RebalancePlan(release=sorted(mine - set(kept)), acquire=candidates[: target - len(kept)])
+    return RebalancePlan(release=sorted(held - set(kept)), acquire=candidates[: target - len(kept)])
 
 
 def partition_number(name: str) -> int:

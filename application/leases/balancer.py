@@ -96,7 +96,7 @@ class PartitionBalancer:
             name: until for name, until in self._taken_over.items() if name in names and name in self._held
         }
         owned = self._held.keys() - self._taken_over.keys()
-        move = plan_rebalance(names=names, mine=owned, free=free, rank=rank, members=len(self._members))
+        move = plan_rebalance(names=names, held=owned, free=free, rank=rank, members=len(self._members))
         self.drop(move.release)
         self._acquire_many(move.acquire)
         self._take_over_unowned([name for name in free if name not in self._held])

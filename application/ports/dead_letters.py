@@ -15,7 +15,7 @@ from typing import Protocol
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
-from orderwright.domain.process.jobs import DeadLetter, RunKey
+from orderwright.domain.process.jobs import DeadLetter, JobKey
 
 BODY_LIMIT = MAX_BODY_BYTES
 """Maximum stored body size. Any message that a queue accepts is stored in full."""
@@ -48,7 +48,7 @@ class DeadLetterRecord:
 
     id: int
     state: DeadLetterState
-    run: RunKey | None
+    run: JobKey | None
     attempts: int
     deaths: int
     reason: str
@@ -191,7 +191,7 @@ _FIELD_GETTERS: Mapping[str, Callable[[DeadLetterRecord], object]] = {
 class Resolution:
     """An operator's action on a dead letter: the new state, the operator and the reason."""
 
-    letter_id: int
+    dead_letter_id: int
     state: DeadLetterState
     by: str
     reason: personal.Note

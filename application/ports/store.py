@@ -11,8 +11,8 @@ from typing import Any, Literal, Protocol
 
 from msgspec import Struct
 
-from orderwright.application.ports.partitions import PartitionSet
-from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
+from orderwright.application.ports.partition_hashing import PartitionSet
+from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.stock import Stock, StockEvent
 
 NO_STREAM = 0
@@ -42,7 +42,7 @@ class RecordedEvent(Struct, frozen=True, kw_only=True, gc=False):
     recorded_at: datetime
 
 
-class RunDisposition(Struct, frozen=True, kw_only=True):
+class JobDisposition(Struct, frozen=True, kw_only=True):
     """The next state of a job that was claimed with the fencing token `epoch`.
 
     - `ready`: retry after `due_in`. If `keep_attempt` is False, the attempt is not counted. With `parked_on`, the job
@@ -53,7 +53,7 @@ class RunDisposition(Struct, frozen=True, kw_only=True):
     - `done`: the job has finished.
     """
 
-    key: RunKey
+    key: JobKey
     epoch: int
     state: Literal["ready", "answered", "running", "dead", "done"]
     due_in: timedelta = timedelta(0)
@@ -79,16 +79,16 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     expected: Mapping[str, int]
     events: Sequence[tuple[str, Any]]
     meta: Meta
-    settled: Sequence[RunDisposition] = ()
-    wanted: Sequence[DesiredRun] = ()
-    carried: frozenset[RunKey] = frozenset()
-    dropped: Sequence[RunKey] = ()
+    settled: Sequence[JobDisposition] = ()
+    new_jobs: Sequence[DesiredJob] = ()
+    carried: frozenset[JobKey] = frozenset()
+    dropped: Sequence[JobKey] = ()
     due_now: Sequence[str] = ()
-    revived: Sequence[RunKey] = ()
+    revived: Sequence[JobKey] = ()
 
     def is_noop(self) -> bool:
         """Return True if the request would change nothing."""
-        changes = self.events or self.wanted or self.dropped or self.due_now or self.revived
+        changes = self.events or self.new_jobs or self.dropped or self.due_now or self.revived
         return not changes and all(job.state == "running" for job in self.settled)
 
 
@@ -156,7 +156,7 @@ class QueryStore(EventReader, Protocol):
 
     def now(self) -> datetime: ...
 
-    def runs(self, order_id: str | None = None) -> Sequence[RunRow]:
+    def runs(self, order_id: str | None = None) -> Sequence[JobRow]:
         """Return the jobs of one order, or of all orders."""
 
     def by_step(self) -> Sequence[StepQueueStats]:
@@ -224,23 +224,23 @@ class StockTransaction(Transaction, Protocol):
 class JobQueue(Protocol):
     """The job queue: jobs that are scheduled, due, running or dead-lettered."""
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim the due jobs of these orders. The attempt is counted at claim time."""
         ...
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim overdue jobs of any order that no worker has picked up."""
         ...
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim due jobs, oldest first, even if a wake-up was recently sent for them."""
         ...
 
-    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Run | None:
+    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         """Claim one suspected poison job, whose last two owners both crashed. Other claim methods skip such jobs."""
         ...
 
-    def has_overdue_suspects(self, steps: Sequence[Step], patience: timedelta) -> bool:
+    def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
         """Return whether a suspected poison job of these steps has been due for the given time."""
         ...
 
@@ -253,7 +253,7 @@ class JobQueue(Protocol):
         ...
 
     def take_due_wakeups(
-        self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
+        self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
         """Return (step, order ID) pairs for due, unclaimed jobs that need a wake-up, optionally by partition.
 

@@ -86,14 +86,16 @@ class LegacyDataEncryptor:
             yield self._encrypt_events(page)
         after = 0
         while notes := self.dead_letters.plain_notes(after=after, limit=BATCH_SIZE):
-            after = notes[-1].letter_id
+            after = notes[-1].dead_letter_id
             yield self._encrypt_notes(notes)
 
     def _encrypt_notes(self, notes: Sequence[Any]) -> int:
         customers = self.plaintext.customers([note.order_id for note in notes if note.order_id])
-        owners = {note.letter_id: note.owner or customers.get(note.order_id, "") for note in notes}
-        results = {note.letter_id: self.key_store.encrypt_note(owners[note.letter_id], note.reason) for note in notes}
-        encrypted = {letter_id: note for letter_id, note in results.items() if isinstance(note, Sealed)}
+        owners = {note.dead_letter_id: note.owner or customers.get(note.order_id, "") for note in notes}
+        results = {
+            note.dead_letter_id: self.key_store.encrypt_note(owners[note.dead_letter_id], note.reason) for note in notes
+        }
+        encrypted = {dead_letter_id: note for dead_letter_id, note in results.items() if isinstance(note, Sealed)}
         self.dead_letters.store_encrypted_notes(encrypted)
         return len(encrypted)
 

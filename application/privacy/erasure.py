@@ -18,7 +18,7 @@ from orderwright.application.privacy.encryption_key_lookup import CustomerMatch,
 from orderwright.application.privacy.erasure_log import ErasureLog
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.attention import money_owed
+from orderwright.domain.process.order_problems import money_owed
 from orderwright.domain.process.returns.eligibility import cancelled_replacement_units
 
 MAX_LISTED = 5

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, ClassVar, TypeVar
 
 from orderwright.application.feed.envelope import Envelope, public_envelope
-from orderwright.application.projections.batch import Batch, RowStore, SqlRowStore, TableBuffer
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.table import Table, validate_name
+from orderwright.application.projections.write_batch import Batch, RowStore, SqlRowStore, TableBuffer
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.process.order_view import ORDER_CATEGORIES

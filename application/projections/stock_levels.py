@@ -47,7 +47,7 @@ def stock_key(envelope: EventEnvelope) -> StockKey:
     return warehouse, sku
 
 
-def queue_key(envelope: EventEnvelope) -> BackorderKey | None:
+def backorder_key_of(envelope: EventEnvelope) -> BackorderKey | None:
     """Return the key of the backorder that the event changes, if any."""
     match envelope.event:
         case stock.StockBackordered(order_id=order_id) | stock.BackorderWithdrawn(order_id=order_id):
@@ -64,7 +64,7 @@ def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
         level = rows.levels.get(key)
         if level is None:
             level = rows.levels[key] = StockLevel(*key, 0, 0, 0, 0, 0, 0, envelope.position, envelope.at)
-        backorder_key = queue_key(envelope)
+        backorder_key = backorder_key_of(envelope)
         if backorder_key is None:
             _apply_movement(level, envelope)
         else:

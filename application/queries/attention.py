@@ -12,11 +12,11 @@ from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.job_queue_repair import recovery_commands
-from orderwright.application.projections.read_models import AttentionRow, ProjectionStatus, ReadModels
+from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.attention import Kind
+from orderwright.domain.process.order_problems import Kind
 from orderwright.domain.values import Money
 
 MAX_LAG_S = 30.0

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from orderwright.application.doctor.findings import Finding, State
 from orderwright.application.queries.attention import AttentionItem, AttentionQuery
-from orderwright.domain.process.attention import Kind
+from orderwright.domain.process.order_problems import Kind
 
 MAX_LISTED = 5
 

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from orderwright.application.breakers.operator_actions import BreakerControl
-from orderwright.application.projections.read_models import Decision, ReadModels
+from orderwright.application.projections.query_interface import Decision, ReadModels
 from orderwright.application.settings.editor import SettingsEditor, format_differences
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import order_id_of

@@ -44,13 +44,13 @@ class DeadLetterQuery:
     manager: DeadLetterManager
     keys: Callable[[], Decryptor]
 
-    def get(self, letter_id: int, *, personal_data: bool = False) -> DeadLetterDetail:
+    def get(self, dead_letter_id: int, *, personal_data: bool = False) -> DeadLetterDetail:
         """Return the dead letter. Raises `CommandRefused` if it does not exist.
 
         `personal_data` applies to the history. `record` is complete, so the caller decides whether to show its body.
         """
-        record = self.manager.get(letter_id)
-        [retry] = self.manager.dry_run([letter_id])
+        record = self.manager.get(dead_letter_id)
+        [retry] = self.manager.dry_run([dead_letter_id])
         events = self.manager.history(record)
         keys = self.keys() if personal_data and events else REDACTED
         history = [

@@ -8,7 +8,7 @@ from orderwright.application.ports.health_queries import JobCounts, JobDiagnosis
 from orderwright.application.ports.store import QueryStore
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import RunRow
+from orderwright.domain.process.jobs import JobRow
 
 
 class _Diagnosis(JobDiagnosis, OrderDiagnosis, Protocol): ...
@@ -20,7 +20,7 @@ class JobQuery:
     diagnosis: _Diagnosis
     policy: Policy
 
-    def find(self, *, order_id: str | None = None, state: str | None = None) -> list[RunRow]:
+    def find(self, *, order_id: str | None = None, state: str | None = None) -> list[JobRow]:
         return [job for job in self.store.runs(order_id) if state in (None, job.state)]
 
     def counts(self) -> JobCounts:

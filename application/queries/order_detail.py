@@ -20,8 +20,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.attention import Item, order_items
-from orderwright.domain.process.jobs import RunRow, Step
+from orderwright.domain.process.jobs import JobRow, Step
+from orderwright.domain.process.order_problems import Item, order_items
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine
@@ -50,7 +50,7 @@ class OrderDetail:
     view: OrderView
     lines: Sequence[OrderLine]
     events: Sequence[OrderEvent]
-    runs: Sequence[RunRow]
+    runs: Sequence[JobRow]
     unpaid: Sequence[int]
     stall: Stall | None
     status: BlockingReason
@@ -133,7 +133,7 @@ class OrderDetailQuery:
         )
 
     def _status(
-        self, summary: OrderSummary, view: OrderView, jobs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
+        self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool
     ) -> BlockingReason:
         services = {job.parked_on or DEPENDENCY.get(job.key.step, "") for job in jobs if job.state == "ready"} - {""}
         breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}

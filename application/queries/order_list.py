@@ -5,7 +5,13 @@ from dataclasses import dataclass
 
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.projections.read_models import ListedOrder, OrderFilter, ReadModelRouter, ReadModels, Total
+from orderwright.application.projections.query_interface import (
+    ListedOrder,
+    OrderFilter,
+    ReadModelRouter,
+    ReadModels,
+    Total,
+)
 from orderwright.domain.id_encoding import decode_id
 
 PAGE = 500

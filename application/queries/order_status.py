@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
-from orderwright.application.queries.labels import SERVICES, STEPS, format_duration, spaced
+from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
-from orderwright.domain.process.jobs import RunRow, Step
+from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class BlockingReason:
 
 def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     order: OrderState,
-    jobs: Sequence[RunRow],
+    jobs: Sequence[JobRow],
     breakers: Mapping[str, "BreakerView"],
     *,
     now: datetime,
@@ -86,7 +86,7 @@ def describe_holds(view: OrderView) -> BlockingReason | None:
 
 
 def _stuck(
-    order: OrderState, jobs: Sequence[RunRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
+    order: OrderState, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
 ) -> BlockingReason | None:
     if dead := next((job for job in jobs if job.state == "dead"), None):
         message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
@@ -104,7 +104,7 @@ def _stuck(
     )
 
 
-def _running(jobs: Sequence[RunRow], worker: str) -> BlockingReason | None:
+def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
     for job in jobs:
         if job.state == "running":
             attempt = f" (attempt {job.attempts})" if job.attempts > 1 else ""
@@ -115,7 +115,7 @@ def _running(jobs: Sequence[RunRow], worker: str) -> BlockingReason | None:
 
 
 def _blocked_by_breaker(
-    jobs: Sequence[RunRow], breakers: Mapping[str, "BreakerView"], now: datetime
+    jobs: Sequence[JobRow], breakers: Mapping[str, "BreakerView"], now: datetime
 ) -> BlockingReason | None:
     """Report a job blocked by a circuit breaker, whether a worker has postponed it or it is still unclaimed."""
     for job in jobs:
@@ -131,7 +131,7 @@ def _blocked_by_breaker(
     return None
 
 
-def _due(jobs: Sequence[RunRow], now: datetime) -> BlockingReason | None:
+def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
     due = [job for job in jobs if job.due_at <= now]
     if not due:
         return None
@@ -148,7 +148,7 @@ def _due(jobs: Sequence[RunRow], now: datetime) -> BlockingReason | None:
     )
 
 
-def _waiting(order: OrderState, jobs: Sequence[RunRow], now: datetime) -> BlockingReason:
+def _waiting(order: OrderState, jobs: Sequence[JobRow], now: datetime) -> BlockingReason:
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
@@ -173,15 +173,15 @@ def _waiting(order: OrderState, jobs: Sequence[RunRow], now: datetime) -> Blocki
     return BlockingReason("stuck", "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit.")
 
 
-def _step(job: RunRow) -> str:
+def _step(job: JobRow) -> str:
     return STEPS[job.key.step]
 
 
-def _attempts_suffix(job: RunRow) -> str:
+def _attempts_suffix(job: JobRow) -> str:
     return f" Attempted {_times(job.attempts)}." if job.attempts else ""
 
 
-def _last_error(job: RunRow) -> str:
+def _last_error(job: JobRow) -> str:
     return job.last_error or ""
 
 

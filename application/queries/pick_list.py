@@ -9,7 +9,7 @@ from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import EventReader
-from orderwright.application.projections.read_models import ReadModels
+from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.errors import CommandRefused

@@ -10,7 +10,7 @@ from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
 from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.store import QueryStore
-from orderwright.application.projections.read_models import ProjectionStatus, Rate, ReadModels
+from orderwright.application.projections.query_interface import ProjectionStatus, Rate, ReadModels
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.process.jobs import StepQueueStats

@@ -7,7 +7,7 @@ from datetime import datetime
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.application.projections.read_models import ReadModels
+from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced

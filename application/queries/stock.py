@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from orderwright.application.projections.read_models import ReadModelRouter, ReadModels, StockRow
+from orderwright.application.projections.query_interface import ReadModelRouter, ReadModels, StockRow
 from orderwright.domain.id_encoding import decode_id
 
 

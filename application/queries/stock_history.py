@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, get_args
 
-from orderwright.application.projections.read_models import StockRow
+from orderwright.application.projections.query_interface import StockRow
 from orderwright.application.queries.point_in_time import (
     AsOf,
     HistoryStore,

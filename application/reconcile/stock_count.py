@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from orderwright.application.csv_import import StockTable
+from orderwright.application.stock_and_cancellation_csv import StockTable
 from orderwright.domain.process import stock_stream
 
 

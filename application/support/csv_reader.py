@@ -10,7 +10,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from orderwright.application.support.pasted_text import strip_invisible
+from orderwright.application.support.invisible_characters import strip_invisible
 from orderwright.application.support.text_files import TextLines, UnreadableTextError
 from orderwright.domain.errors import CommandRefused
 

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA
-from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.payment_forecast import funding, to_charge
 from orderwright.domain.values import Money
 

@@ -36,7 +36,7 @@ class Step(StrEnum):
     __hash__ = str.__hash__  # steps are hashed very often, and Enum.__hash__ is slow pure Python
 
 
-class RunKey(NamedTuple):
+class JobKey(NamedTuple):
     """The identity of a job.
 
     `part` is usually a parcel number, or 0 for the whole order. `ordinal` distinguishes repetitions of the step. All
@@ -54,21 +54,21 @@ class RunKey(NamedTuple):
         return f"{decode_id(self.order_id)}/{self.step}/{self.part}/{self.ordinal}"
 
 
-class DesiredRun(NamedTuple):
+class DesiredJob(NamedTuple):
     """A job that should be in the job queue. If `due` is None, it is due immediately."""
 
-    key: RunKey
+    key: JobKey
     due: datetime | None = None
 
 
-class Run(NamedTuple):
+class Job(NamedTuple):
     """A job claimed by a worker.
 
     `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
     that died while holding the job. `failing_since` is the first failure that counts toward the retry deadline.
     """
 
-    key: RunKey
+    key: JobKey
     attempts: int
     epoch: int
     crashes: int = 0
@@ -78,14 +78,14 @@ class Run(NamedTuple):
 # --- records for inspecting the job queue, identical for every storage adapter ---
 
 
-class RunRow(NamedTuple):
+class JobRow(NamedTuple):
     """A row of the job queue.
 
     `wake_at` is when to notify the workers about this job next. `holder` is the lease owner. `parked_on` is the service
     whose circuit breaker deferred the job when it was last claimed.
     """
 
-    key: RunKey
+    key: JobKey
     state: str
     attempts: int
     due_at: datetime

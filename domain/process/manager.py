@@ -6,18 +6,18 @@ and the queue can be rebuilt from the events.
 
 from msgspec.structs import replace
 
-from orderwright.domain.process.jobs import DesiredRun, RunKey
+from orderwright.domain.process.jobs import DesiredJob, JobKey
 from orderwright.domain.process.order_view import (
-    LocalRunKey,
+    LocalJobKey,
     OrderView,
 )
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
-from orderwright.domain.process.scheduling import desired_runs
+from orderwright.domain.process.scheduling import desired_jobs
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 
-def react(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
+def react(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     """Return every job that should exist for the order now.
 
     Late results need no special handling: if a cancelled order's payment is authorized, this returns a job to void it.
@@ -26,19 +26,19 @@ def react(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
     and external calls in progress continue. A shipped parcel is still tracked, and its payment is captured so that the
     authorization does not expire.
     """
-    jobs = desired_runs(view, policy)
+    jobs = desired_jobs(view, policy)
     blocking = failures(view, policy) if view.process.failed else frozenset()
     return jobs if not blocking else blocking | {job for job in jobs if _runs_while_blocked(view, job.key)}
 
 
-def failures(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
+def failures(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     """Return the dead-lettered jobs that block the order. A job blocks as long as it is needed, ignoring holds."""
     failed = {key for key in view.process.failed if DEFINITIONS[key[0]].failure_blocks_order}
     if not failed:
         return frozenset()
     without_holds = replace(view, order=replace(view.order, holds={})) if view.order.holds else view
-    jobs = desired_runs(view, policy) | (
-        desired_runs(without_holds, policy) if without_holds is not view else frozenset()
+    jobs = desired_jobs(view, policy) | (
+        desired_jobs(without_holds, policy) if without_holds is not view else frozenset()
     )
     return frozenset(job for job in jobs if _local_key(job.key) in failed)
 
@@ -54,10 +54,10 @@ def is_stuck(view: OrderView, policy: Policy) -> bool:
     return all(_local_key(job.key) in view.process.discarded for job in react(view, policy))
 
 
-def _runs_while_blocked(view: OrderView, key: RunKey) -> bool:
+def _runs_while_blocked(view: OrderView, key: JobKey) -> bool:
     """Return whether a job continues on a blocked order: its step allows that, or its call has already started."""
     return DEFINITIONS[key.step].runs_while_blocked or is_open(view, key)
 
 
-def _local_key(key: RunKey) -> LocalRunKey:
+def _local_key(key: JobKey) -> LocalJobKey:
     return key.step, key.part, key.ordinal

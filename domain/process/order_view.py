@@ -39,7 +39,7 @@ OrderStreamEvent = (
 )
 ORDER_CATEGORIES = frozenset({"order", "payment", "fulfillment", "returns", "process"})
 """The prefixes of an order's stream names. The database function `events_of_orders` must read all of them."""
-LocalRunKey = tuple[Step, int, int]
+LocalJobKey = tuple[Step, int, int]
 
 
 class Process(Struct, frozen=True, kw_only=True):
@@ -49,9 +49,9 @@ class Process(Struct, frozen=True, kw_only=True):
     the changes made in the shop, the refunds owed outside the gateway, and the minor units settled per debt.
     """
 
-    done: frozenset[LocalRunKey] = frozenset()
-    failed: Mapping[LocalRunKey, str] = field(default_factory=dict)
-    discarded: frozenset[LocalRunKey] = frozenset()
+    done: frozenset[LocalJobKey] = frozenset()
+    failed: Mapping[LocalJobKey, str] = field(default_factory=dict)
+    discarded: frozenset[LocalJobKey] = frozenset()
     rejected_emails: tuple[str, ...] = ()
     dismissed: frozenset[str] = frozenset()
     shop_changes: tuple[tuple[ShopChange, str], ...] = ()

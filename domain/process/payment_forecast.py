@@ -5,9 +5,9 @@ Amounts are in minor currency units, such as cents.
 
 from dataclasses import dataclass
 
-from orderwright.domain.process.balance import balance, cancellation_refund, unexplained_external_refunds
 from orderwright.domain.process.capture_amounts import unused_credit, value_handed_over, value_paid
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.payment_balance import balance, cancellation_refund, unexplained_external_refunds
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

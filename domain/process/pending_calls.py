@@ -1,6 +1,6 @@
 """Find an order's pending calls to external services: those that were started and have no recorded result."""
 
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import (
     OrderView,
     fulfillment_number,
@@ -13,13 +13,13 @@ def awaited(view: OrderView) -> tuple[str, ...]:
     return payment + tuple(parcel.open_key for _, parcel in sorted(view.fulfillments.items()) if parcel.open)
 
 
-def is_open(view: OrderView, key: RunKey) -> bool:
+def is_open(view: OrderView, key: JobKey) -> bool:
     """Return whether this job has started an external call whose result is not recorded."""
     if key.step is Step.RETURN_LABEL:
         item = view.returns.by_number.get(key.part)
         return item is not None and item.label.open is not None and key.ordinal == item.label.calls
     if operation := view.payment.open:
-        open_job = RunKey(
+        open_job = JobKey(
             view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal
         )
         if open_job == key:

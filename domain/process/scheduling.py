@@ -10,15 +10,15 @@ from datetime import datetime, timedelta
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.events import OptionalEmail
-from orderwright.domain.process.balance import refunds_due
 from orderwright.domain.process.capture_amounts import parcel_value
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.order_view import (
     OrderView,
     fulfillment_id,
     fulfillment_number,
     payment_stream,
 )
+from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.returns import emails as return_emails
@@ -45,7 +45,7 @@ LIST_RECHECK = timedelta(hours=1)
 PENDING_REFUND_RECHECK = timedelta(hours=6)
 
 
-def desired_runs(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
+def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     """Return the jobs that the order needs, including those that a dead-lettered job blocks.
 
     - A job that has called an external service stays scheduled until its result is known, whatever else happens.
@@ -96,7 +96,7 @@ def sync_ordinal(view: OrderView) -> int:
     return view.versions.get(payment_stream(view.order_id), 0)
 
 
-def _waits_for_sync(view: OrderView, key: RunKey) -> bool:
+def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
     failed = view.process.failed
     if is_open(view, key) or (key.step, key.part, key.ordinal) in failed:
         return False
@@ -108,11 +108,11 @@ def _waits_for_sync(view: OrderView, key: RunKey) -> bool:
     return key.step in {Step.AUTHORIZE, Step.VOID, Step.EXPIRE, Step.CLOSE, *_DISPATCH_STEPS}
 
 
-def _job(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredRun:
-    return DesiredRun(RunKey(view.order_id, step, part, ordinal), due)
+def _job(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredJob:
+    return DesiredJob(JobKey(view.order_id, step, part, ordinal), due)
 
 
-def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the one payment operation that is pending or may start."""
     order, payment = view.order, view.payment
     if payment.open:
@@ -175,7 +175,7 @@ def defers_capture(view: OrderView) -> bool:
     return view.has_unshipped_goods()
 
 
-def _next_refund(view: OrderView) -> DesiredRun | None:
+def _next_refund(view: OrderView) -> DesiredJob | None:
     """Return the job for the next unpaid refund share, skipping dead-lettered ones."""
     for refund in view.payment.refunds.values():
         for parcel, share in refund.shares.items():
@@ -185,7 +185,7 @@ def _next_refund(view: OrderView) -> DesiredRun | None:
     return None
 
 
-def _failed_refund_jobs(view: OrderView) -> Iterator[DesiredRun]:
+def _failed_refund_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the dead-lettered refund jobs. They stay scheduled, regardless of other payments, until resolved."""
     for refund in view.payment.refunds.values():
         for parcel, share in refund.shares.items():
@@ -203,7 +203,7 @@ def _has_unpaid_parcel(view: OrderView) -> bool:
     return False
 
 
-def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the order-level jobs: the cancellation, the hold timers, or the steps up to allocation."""
     order, payment = view.order, view.payment
     if order.closed:
@@ -219,7 +219,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
         yield from _planning_jobs(view, policy)
 
 
-def _hold_jobs(view: OrderView) -> Iterator[DesiredRun]:
+def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the hold timers, and an allocation job that pauses the order's backorders."""
     order = view.order
     for hold in order.holds.values():
@@ -243,7 +243,7 @@ def _needs_reauthorization(view: OrderView) -> bool:
     )
 
 
-def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the next of risk assessment, authorization and allocation. Backorders are rechecked periodically."""
     order, payment = view.order, view.payment
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view)):
@@ -290,7 +290,7 @@ def release_date(view: OrderView) -> datetime | None:
     return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
 
 
-def _parcel_jobs(view: OrderView) -> Iterator[DesiredRun]:  # noqa: C901 - one branch per parcel state
+def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one branch per parcel state
     """Yield the next jobs for each fulfillment."""
     order = view.order
     unknown = view.payment.open is not None and view.payment.open.unknown
@@ -335,7 +335,7 @@ def awaits_capture(view: OrderView) -> bool:
     )
 
 
-def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
+def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJob:
     """Return the next job for an unshipped parcel: get a label for the current address, then hand over or pick."""
     if parcel.is_pickup():
         return _job(view, Step.PICK, number, parcel.picks + 1)
@@ -348,7 +348,7 @@ def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredR
     return _job(view, Step.PICK, number, parcel.picks + 1)
 
 
-def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
+def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJob:
     """Return the next job for a parcel that is being picked.
 
     A warehouse service is polled immediately. With manual picking, the job only checks that the authorization stays
@@ -375,7 +375,7 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
     )
 
 
-def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredRun]:
+def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredJob]:
     """Yield the label refund and delivery tracking for a shipped or cancelled parcel."""
     if parcel.useless_label():
         yield _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
@@ -383,13 +383,13 @@ def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterat
         yield _job(view, Step.DELIVER, number)
 
 
-def _return_label_jobs(view: OrderView) -> Iterator[DesiredRun]:
+def _return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
     for number, item in view.returns.by_number.items():
         if ordinal := item.label_call():
             yield _job(view, Step.RETURN_LABEL, number, ordinal)
 
 
-def _notification_jobs(view: OrderView) -> Iterator[DesiredRun]:
+def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield a job for each customer email that is still to be sent."""
     parcels = view.fulfillments.items()
     emails = [(number, Template.SHIPPED) for number, parcel in parcels if parcel.handed_over and parcel.tracking]
@@ -417,7 +417,7 @@ def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Itera
         yield 0, Template.DELAYED
 
 
-def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
+def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the close job once no unit is open or in transit and no capture, void or label refund is due."""
     order, payment = view.order, view.payment
     if order.closed or order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy):

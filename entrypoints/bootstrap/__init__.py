@@ -12,11 +12,11 @@ from orderwright.application.support.lazy_imports import loader
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import processes
     from orderwright.entrypoints.bootstrap.broker_admin import broker_definitions
+    from orderwright.entrypoints.bootstrap.database_migrations import Migrations, migration_sql
+    from orderwright.entrypoints.bootstrap.dependency_container import Runtime
     from orderwright.entrypoints.bootstrap.process_config import settings_of
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
-    from orderwright.entrypoints.bootstrap.runtime import Runtime
-    from orderwright.entrypoints.bootstrap.schema import Migrations, migration_sql
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.outbox import writer as outbox_writer
@@ -49,8 +49,8 @@ __getattr__ = loader(
         "infrastructure.serialization.json_schemas": ("export_schemas",),
         "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
         "entrypoints.bootstrap.queue_names": ("DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"),
-        "entrypoints.bootstrap.runtime": ("Runtime",),
-        "entrypoints.bootstrap.schema": ("Migrations", "migration_sql"),
+        "entrypoints.bootstrap.dependency_container": ("Runtime",),
+        "entrypoints.bootstrap.database_migrations": ("Migrations", "migration_sql"),
         "entrypoints.bootstrap.projections": ("Projections",),
         "entrypoints.bootstrap.process_config": ("settings_of",),
     },

@@ -15,7 +15,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways import builtin, http
+from orderwright.infrastructure.gateways import http, offline_adapters
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
 from orderwright.infrastructure.gateways.router import GatewayRouter
@@ -121,13 +121,13 @@ class Services:
         carrier: outside.Carrier = self._adapter(
             "carrier_service",
             http.HttpCarrier,
-            {"manual": builtin.ManualLabelCarrier, "easypost": lambda: self.easypost(shipments)},
+            {"manual": offline_adapters.ManualLabelCarrier, "easypost": lambda: self.easypost(shipments)},
         )
         return carrier
 
     def risk(self) -> outside.RiskAssessor:
         """Build the risk assessment adapter."""
-        factories: dict[str, Callable[[], Any]] = {"none": builtin.RiskRules, "rules": self.rules}
+        factories: dict[str, Callable[[], Any]] = {"none": offline_adapters.RiskRules, "rules": self.rules}
         assessor: outside.RiskAssessor = self._adapter("risk_service", http.HttpRiskAssessor, factories)
         return assessor
 
@@ -200,7 +200,7 @@ class Services:
         """Build the customer notification adapter."""
         if self._settings.mail_service.startswith("smtp"):
             return self.mail()
-        notifier: outside.Notifier = self._adapter("mail_service", http.HttpNotifier, {"none": builtin.NoMail})
+        notifier: outside.Notifier = self._adapter("mail_service", http.HttpNotifier, {"none": offline_adapters.NoMail})
         return notifier
 
     def mail(self) -> "SmtpNotifier":
@@ -224,10 +224,10 @@ class Services:
         self._exit_stack.callback(smtp.close)
         return smtp
 
-    def rules(self) -> builtin.RiskRules:
+    def rules(self) -> offline_adapters.RiskRules:
         """Build the built-in rules that hold risky orders for manual review."""
         settings = self._settings
-        return builtin.RiskRules(
+        return offline_adapters.RiskRules(
             above=settings.risk_above, countries=settings.risk_countries, other_country=settings.risk_other_country
         )
 

@@ -5,8 +5,8 @@ from contextlib import contextmanager
 
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from orderwright.entrypoints.bootstrap.runtime import Runtime
 from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget
 from orderwright.workers.alerts.worker import AlertWorker
 

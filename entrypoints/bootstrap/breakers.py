@@ -7,7 +7,7 @@ from datetime import datetime
 from orderwright.application.breakers.model import BreakerStore
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.breakers.rate_limiter import CallRates
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
@@ -28,9 +28,9 @@ class BreakerFactory:
         self._exit_stack = exit_stack
         self._pool: Database | None = None
 
-    def breakers(self, process_type: str) -> FleetBreakers:
+    def breakers(self, process_type: str) -> SharedBreakers:
         """Create this process's view of the shared circuit breakers."""
-        return FleetBreakers(
+        return SharedBreakers(
             self._breaker_store(),
             process=default_name(process_type),
             limits=breaker_limits(self._settings),

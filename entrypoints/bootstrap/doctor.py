@@ -21,7 +21,7 @@ from orderwright.application.doctor import (
 )
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.queries import attention_health_findings
-from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 

@@ -2,7 +2,7 @@
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.ports.incoming_webhooks import EASYPOST, WebhookEvent
-from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 

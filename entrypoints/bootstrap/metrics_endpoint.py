@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 from prometheus_client import CollectorRegistry, make_wsgi_app
 
-from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector, PipelineState
 
 if TYPE_CHECKING:

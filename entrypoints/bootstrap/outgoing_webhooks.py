@@ -8,7 +8,7 @@ from orderwright.application.ports.outgoing_webhooks import OutgoingWebhookStore
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.coordination import Coordination
+from orderwright.entrypoints.bootstrap.lease_and_settings_stores import Coordination
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:

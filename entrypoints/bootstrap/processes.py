@@ -12,7 +12,7 @@ from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.adapter_selection import payment_validator
-from orderwright.entrypoints.bootstrap.durability import log_durability
+from orderwright.entrypoints.bootstrap.postgres_durability_check import log_durability
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, check_business_rules, default_name
 from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.entrypoints.bootstrap.worker_process import WorkerProcess, build_worker_process
@@ -26,7 +26,7 @@ from orderwright.workers.relay.relay import Relay
 
 if TYPE_CHECKING:
     from orderwright.application.intake.accept import Intake
-    from orderwright.entrypoints.bootstrap.runtime import Runtime
+    from orderwright.entrypoints.bootstrap.dependency_container import Runtime
     from orderwright.infrastructure.gateways.router import GatewayRouter
     from orderwright.workers.intake.consumer import IntakeConsumer
     from orderwright.workers.intake.outbox_forwarder import IntakeWithOutbox, OutboxForwarder

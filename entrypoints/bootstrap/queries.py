@@ -15,7 +15,7 @@ from orderwright.entrypoints.bootstrap.storage import Storage
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.doctor.stalled_allocation import Stall
-    from orderwright.application.projections.read_models import ProjectionStatus
+    from orderwright.application.projections.query_interface import ProjectionStatus
     from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.dead_letter_detail import DeadLetterQuery

@@ -13,7 +13,7 @@ from orderwright.application.settings.runtime_settings import EffectiveSettings,
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.entrypoints.bootstrap.coordination import etcd_identity, etcd_settings, settings_store
+from orderwright.entrypoints.bootstrap.lease_and_settings_stores import etcd_identity, etcd_settings, settings_store
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings, database_identity
 from orderwright.infrastructure.settings_cache import FileSettingsCache

@@ -13,8 +13,8 @@ from orderwright.application.ports.health_queries import PoolerStatus
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.durability import require_durability
-from orderwright.entrypoints.bootstrap.schema import Migrations
+from orderwright.entrypoints.bootstrap.database_migrations import Migrations
+from orderwright.entrypoints.bootstrap.postgres_durability_check import require_durability
 from orderwright.infrastructure.embedded.shared_server import embedded_server
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
@@ -23,7 +23,7 @@ from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
 from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
-from orderwright.infrastructure.postgres.health_queries import Diagnosis
+from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, PostgresPersonKeys
 from orderwright.infrastructure.postgres.store import PostgresStore
 
@@ -188,12 +188,12 @@ class Storage:
             self._read_models = ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
         return self._read_models
 
-    def diagnosis(self) -> Diagnosis:
+    def diagnosis(self) -> HealthQueries:
         """Return the diagnostic queries for the database and the job queue."""
-        return Diagnosis(self.dsn())
+        return HealthQueries(self.dsn())
 
     def pooler(self) -> PoolerStatus:
         """Detect a connection pooler and whether `direct_url` bypasses it."""
         if not self.diagnosis().is_pooled():
             return "none"
-        return "in the way" if Diagnosis(self.direct_dsn()).is_pooled() else "passed by"
+        return "in the way" if HealthQueries(self.direct_dsn()).is_pooled() else "passed by"

@@ -11,7 +11,7 @@ from psycopg.sql import SQL, Identifier
 from pydantic import SecretStr
 
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres.database import connect
 

@@ -1,6 +1,6 @@
 """Build the store of dashboard user accounts."""
 
-from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.web_users import WebUsers
 

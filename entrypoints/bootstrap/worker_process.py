@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
 from orderwright.application.ports.messaging import Consumer, Inbound, Publisher
@@ -52,7 +52,7 @@ def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
     ceilings: Mapping[str, int],
     broker: Broker,
     send_wakeups: SendWakeUps,
-    breakers: FleetBreakers,
+    breakers: SharedBreakers,
     rates: CallRates,
     heartbeat: HeartbeatPort | None,
     telemetry: Telemetry,

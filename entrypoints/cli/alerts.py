@@ -5,9 +5,9 @@ from typing import Annotated
 import typer
 
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
+from orderwright.entrypoints.cli.background_processes import WithParent, serve
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.process_commands import WithParent, serve
 
 
 @command(app, "alerts", settings=GATEWAY_OPTIONS)

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.entrypoints.cli.aliases import canonical_name
+from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 
 HELP = "Crash-safe order fulfillment from acceptance to delivery, event-sourced on PostgreSQL."
 

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 
 app = group("broker", "Create and check message queues, and export RabbitMQ definitions.")

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.write_command_options import describe

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
 from orderwright.entrypoints.cli.order_file_options import (
     Encoding,
@@ -69,8 +69,8 @@ def demo(  # noqa: PLR0913 - one argument per option
         raise Usage(
             f"the demo uses its own database and settings; remove --{(given or ['config'])[0].replace('_', '-')}"
         )
+    from orderwright.entrypoints.demo.custom_orders_demo import OrderFileDemo
     from orderwright.entrypoints.demo.data_directory import fresh_demo_directory
-    from orderwright.entrypoints.demo.order_file import OrderFileDemo
     from orderwright.entrypoints.demo.progress import create_display
     from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
@@ -107,7 +107,7 @@ def demo(  # noqa: PLR0913 - one argument per option
 
 def _read_orders(cli: Cli, path: Path, options: OrderFileOptions) -> list[dict[str, Any]]:
     from orderwright.application.imports.preview import preview
-    from orderwright.entrypoints.demo.order_file import MAX_ORDERS
+    from orderwright.entrypoints.demo.custom_orders_demo import MAX_ORDERS
 
     if not path.is_file():
         raise Usage("--orders needs a regular file, not a pipe")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.outgoing_webhooks import dev_allowed_networks
 from orderwright.entrypoints.cli.program_name import program

@@ -14,8 +14,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.dlq import DeadLetterId, app, build_filter, iter_dead_letters
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_bulk import (
     MAX_SHOWN,
     BulkOptions,
@@ -25,6 +24,7 @@ from orderwright.entrypoints.cli.dlq_bulk import (
     current_operator,
     report_outcomes,
 )
+from orderwright.entrypoints.cli.dlq_inspection import DeadLetterId, app, build_filter, iter_dead_letters
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
 from orderwright.entrypoints.cli.output import cell
 
@@ -64,7 +64,7 @@ def restore(cli: Cli, options: BulkOptions) -> int:
 def resolve(
     cli: Cli,
     *,
-    letter_id: DeadLetterId,
+    dead_letter_id: DeadLetterId,
     happened: Annotated[
         bool | None,
         typer.Option(
@@ -93,8 +93,8 @@ def resolve(
         raise Usage("specify either --happened with --reference, or --did-not-happen")
     operator = current_operator(reason)
     with cli.runtime() as runtime:
-        outcome = runtime.dead_letter_manager().resolve(letter_id, happened, reference, operator, taken=captured)
-    cli.echo(f"dead letter {letter_id}: {cell(outcome.message)}")
+        outcome = runtime.dead_letter_manager().resolve(dead_letter_id, happened, reference, operator, taken=captured)
+    cli.echo(f"dead letter {dead_letter_id}: {cell(outcome.message)}")
     return OK if outcome.done else REFUSED
 
 
@@ -102,7 +102,7 @@ def resolve(
 def edit(
     cli: Cli,
     *,
-    letter_id: DeadLetterId,
+    dead_letter_id: DeadLetterId,
     file: Annotated[
         Path | None, typer.Option(help="file with the new message body; - is standard input", show_default=False)
     ] = None,
@@ -118,12 +118,12 @@ def edit(
     operator = current_operator(reason)
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
-        body = _new_body(manager.get(letter_id).body or b"", file)
+        body = _new_body(manager.get(dead_letter_id).body or b"", file)
         if body is None:
             cli.echo("nothing was changed")
             return OK
-        copy_id = manager.edit(letter_id, body, operator)
-        cli.echo(f"dead letter {copy_id} is the edited copy of {letter_id}")
+        copy_id = manager.edit(dead_letter_id, body, operator)
+        cli.echo(f"dead letter {copy_id} is the edited copy of {dead_letter_id}")
         if not then_retry:
             cli.echo(f"to retry it: orderwright dlq retry {copy_id} --reason {shlex.quote(reason)}")
             return OK

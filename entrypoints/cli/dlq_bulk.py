@@ -13,8 +13,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.dlq import FILTER_HELP, app, build_filter, dead_letter_row, iter_dead_letters
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.dlq_inspection import (
+    FILTER_HELP,
+    app,
+    build_filter,
+    dead_letter_row,
+    iter_dead_letters,
+)
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, OK, PARTIAL, REFUSED, Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor, required_reason
 from orderwright.entrypoints.cli.output import cell

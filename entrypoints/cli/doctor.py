@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.progress import progress
 

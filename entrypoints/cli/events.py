@@ -10,9 +10,9 @@ import typer
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import TimelineEvent
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.signals import Stopper, stopping
 from orderwright.entrypoints.cli.time_options import parse_time_option

@@ -6,13 +6,13 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.progress import progress
 
 if TYPE_CHECKING:
-    from orderwright.domain.process.jobs import RunRow
+    from orderwright.domain.process.jobs import JobRow
 
 app = group("jobs", "Inspect, audit and rebuild the job queue.")
 
@@ -36,7 +36,7 @@ def list_jobs(
         cli.echo(f"{limit} of {len(jobs)} jobs shown; --limit shows more")
 
 
-def job_row(job: "RunRow") -> dict[str, Any]:
+def job_row(job: "JobRow") -> dict[str, Any]:
     """Convert a job to an output row."""
     key = job.key
     identity = {"order_id": decode_id(key.order_id), "step": key.step.value, "part": key.part, "ordinal": key.ordinal}

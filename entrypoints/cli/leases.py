@@ -3,7 +3,7 @@
 from dataclasses import asdict
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 
 app = group("leases", "Show which process owns each lease (a distributed lock with a timeout).")
 

@@ -11,9 +11,9 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
@@ -32,7 +32,7 @@ from orderwright.entrypoints.cli.write_command_options import (
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.commands.result import CommandResult
-    from orderwright.application.csv_import import Cancellation
+    from orderwright.application.stock_and_cancellation_csv import Cancellation
     from orderwright.domain.process.order_view import OrderView
 
 POLL_INTERVAL_S = 0.2
@@ -101,7 +101,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
 
 def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: str, dry_run: bool) -> int:
     from orderwright.application.commands.orders import CancelOrder
-    from orderwright.application.csv_import import read_cancellations
+    from orderwright.application.stock_and_cancellation_csv import read_cancellations
 
     rows, warnings = read_cancellations(file)
     for warning in warnings:
@@ -132,7 +132,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
-    from orderwright.domain.process.attention import money_owed
+    from orderwright.domain.process.order_problems import money_owed
 
     next_at = time.monotonic() + REPORT_INTERVAL_S
     while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
@@ -155,7 +155,7 @@ def _describe_wait(order_id: str, view: "OrderView") -> str:
     from orderwright.domain.process import awaited, is_open
 
     for step, part, ordinal in view.process.failed:
-        if is_open(view, RunKey(view.order_id, step, part, ordinal)):
+        if is_open(view, JobKey(view.order_id, step, part, ordinal)):
             term = shlex.quote(f"order={decode_id(order_id)}")
             return f"an operator: the outcome of `{step}` is unknown. See orderwright dlq list {term}"
     return f"the outcome of {', '.join(awaited(view)) or 'a worker'}"

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class OrderFileOptions:
 
     def converts(self, path: Path | None) -> bool:
         """Return whether the input is a shop's export. A pipe, which has no path, is not inspected."""
-        from orderwright.application.imports.detection import detect_format
+        from orderwright.application.imports.format_detection import detect_format
 
         if self.mapping or (self.shop or (path and detect_format(path, self.encoding))) not in {None, "orderwright"}:
             return True
@@ -94,7 +94,7 @@ class OrderFileOptions:
         """
         from orderwright.application.imports.mapping import load_mapping
         from orderwright.application.imports.open_file import UnknownTableError, open_order_file
-        from orderwright.application.imports.shop_order import ImportOptions
+        from orderwright.application.imports.order_conversion import ImportOptions
 
         shop = self.shop if self.converts(source if isinstance(source, Path) else None) else "orderwright"
         options = ImportOptions(

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from msgspec import structs
 
-from orderwright.application.queries.labels import format_money
+from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.attention import item_row, print_items
-from orderwright.entrypoints.cli.command import Cli, MinPosition, command
+from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.ids import encode_prefix, parse_id
+from orderwright.entrypoints.cli.id_arguments import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import job_row
+from orderwright.entrypoints.cli.needs_attention import item_row, print_items
 from orderwright.entrypoints.cli.order_field_formatting import format_details
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
@@ -50,7 +50,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
 ) -> None:
     """List orders, newest first, with the reason for any that are stuck."""
     from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
-    from orderwright.application.projections.read_models import OrderFilter
+    from orderwright.application.projections.query_interface import OrderFilter
 
     _check_choice("--stage", stage, STAGES)
     _check_choice("--payment", payment, PAYMENTS)

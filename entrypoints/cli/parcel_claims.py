@@ -6,8 +6,8 @@ from typing import Annotated
 import typer
 
 from orderwright.domain.returns import ParcelProblem, Resolution
-from orderwright.entrypoints.cli import settlement_options as settlement
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.parcels import Number, app

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.parcels import app
@@ -63,7 +63,7 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
 
 def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse: str | None) -> "PrintBatch":
     from orderwright.application.printing.batch import Selection
-    from orderwright.entrypoints.bootstrap.api import api_backend
+    from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
 
     if len(orders) == 1 and parcels and all(number.isdecimal() for number in parcels):
         orders, parcels = [], [f"{orders[0]}/{number}" for number in parcels]

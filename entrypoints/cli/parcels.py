@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute, parse_lines, report

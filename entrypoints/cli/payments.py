@@ -6,9 +6,9 @@ import typer
 
 from orderwright.domain.payment.events import RefundReason
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.replay import run_replay, warn_if_unassigned
 
@@ -24,7 +24,7 @@ Name = Annotated[str, typer.Argument(help="projection name")]
 @command(app, "status", data=True)
 def status(cli: Cli, names: Names = None) -> None:
     """Show each projection's version, position and lag, and the event and traceback if it has stopped."""
-    from orderwright.application.projections.unassigned import NO_PROJECTOR, RESTART_ADVICE, unassigned
+    from orderwright.application.projections.missing_projector import NO_PROJECTOR, RESTART_ADVICE, unassigned
 
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()

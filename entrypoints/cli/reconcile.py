@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.queries.labels import format_money
+from orderwright.application.queries.display_formatting import format_money
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.progress import progress
 

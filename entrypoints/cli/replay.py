@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL, Usage
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
@@ -118,7 +118,7 @@ def run_replay(
 
 def warn_if_unassigned(cli: Cli, runtime: "Runtime", names: list[str] | None) -> None:
     """Warn about each named custom projection that no projector updates."""
-    from orderwright.application.projections.unassigned import NO_PROJECTOR, RESTART_ADVICE, unassigned
+    from orderwright.application.projections.missing_projector import NO_PROJECTOR, RESTART_ADVICE, unassigned
 
     projections = runtime.maintenance.projections()
     lines = projections.status(names, configured=projections.configured_names())

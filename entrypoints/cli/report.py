@@ -8,7 +8,7 @@ import typer
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 
 

@@ -9,11 +9,11 @@ import typer
 
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.returns import ReturnReason, ReturnStatus
-from orderwright.entrypoints.cli import settlement_options as settlement
+from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId
@@ -151,7 +151,7 @@ def save_label(
     ] = None,
 ) -> None:
     """Save a return's label as a printable file. It contains the customer's address."""
-    from orderwright.entrypoints.bootstrap.api import api_backend
+    from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
 
     with cli.runtime() as runtime:
         file = api_backend(runtime).printer().return_label(checked_id(order_id), number, actor=current_actor())
@@ -208,7 +208,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
         number=number,
         restock=restock,
         lines=parse_lines(line),
-        damaged=parse_lines(damaged),
+        damaged=parse_lines(damaged, "--damaged"),
         warehouse=warehouse,
         resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund, required=False),
         shipping=shipping,

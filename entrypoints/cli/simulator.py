@@ -7,9 +7,9 @@ import typer
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.background_processes import WithParent
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.process_commands import WithParent
 from orderwright.entrypoints.cli.signals import stop_with_parent
 
 if TYPE_CHECKING:

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.csv_import import StockRow, StockTable, parse_units
+from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
-from orderwright.entrypoints.cli.command import Cli, MinPosition, command
+from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, report

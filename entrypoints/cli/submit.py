@@ -13,7 +13,7 @@ import typer
 
 from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.order_file_options import (
     Encoding,

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.command_decorator import Cli
 
 if TYPE_CHECKING:
     from orderwright.application.imports.preview import Preview

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 
 if TYPE_CHECKING:
@@ -34,13 +34,13 @@ def checked_id(text: str, name: str = "ORDER") -> str:
     return decode_id(parse_id(text, name))
 
 
-def parse_lines(options: list[str] | None) -> list[tuple[int, int]] | None:
+def parse_lines(options: list[str] | None, flag: str = "--line") -> list[tuple[int, int]] | None:
     """Parse `--line LINE:QUANTITY` options. Return None if there are none."""
     lines = []
     for text in options or ():
         number, _, quantity = text.partition(":")
         if not (number.isdecimal() and quantity.isdecimal() and int(number) and int(quantity)):
-            raise Usage(f"--line {text}: write 2:1 for one unit of order line 2; order lines count from 1")
+            raise Usage(f"{flag} {text}: write 2:1 for one unit of order line 2; order lines count from 1")
         lines.append((int(number), int(quantity)))
     return lines or None
 

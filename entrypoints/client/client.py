@@ -13,7 +13,7 @@ from orderwright.application.api.commands import CommandResponse, command_argume
 from orderwright.application.api.dispatch import check_key
 from orderwright.application.api.models import Order, Page, Stock
 from orderwright.application.api.operation import Operation, Request
-from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope

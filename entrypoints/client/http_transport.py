@@ -7,9 +7,9 @@ import msgspec
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError
 
+from orderwright.application.api.error_responses import Problem, to_error
 from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation, Request
-from orderwright.application.api.problems import Problem, to_error
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
 from orderwright.application.support.trace_context import trace_headers
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable

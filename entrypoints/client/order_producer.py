@@ -14,7 +14,7 @@ from typing import Any, Self
 
 from orderwright.application.intake.accept import Outcome, Refused
 from orderwright.application.submission import Refusal, encode_order, parse_order
-from orderwright.entrypoints.client.transports import Transport, open_transport
+from orderwright.entrypoints.client.order_producer_transports import Transport, open_transport
 
 Document = Mapping[str, Any] | bytes | str
 

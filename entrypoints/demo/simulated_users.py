@@ -9,7 +9,7 @@ from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.returns import CreateReturn, ReceiveReturn
 from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries
-from orderwright.infrastructure.embedded.layout import Layout, make_private
+from orderwright.infrastructure.embedded.directory_layout import Layout, make_private
 from orderwright.infrastructure.embedded.os_account import Account
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster, find_stale_pid
 from orderwright.infrastructure.embedded.waiting import wait_until

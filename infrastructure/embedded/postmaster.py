@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from orderwright.infrastructure.embedded.layout import Layout
+from orderwright.infrastructure.embedded.directory_layout import Layout
 from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
 
 

@@ -19,6 +19,7 @@ from psycopg.conninfo import make_conninfo
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
+from orderwright.infrastructure.embedded.directory_layout import Layout
 from orderwright.infrastructure.embedded.launch import (
     SUPERUSER,
     Launch,
@@ -27,7 +28,6 @@ from orderwright.infrastructure.embedded.launch import (
     start_server,
     stop_server,
 )
-from orderwright.infrastructure.embedded.layout import Layout
 from orderwright.infrastructure.embedded.os_account import Account, choose_account
 from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster

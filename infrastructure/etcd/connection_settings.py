@@ -60,7 +60,7 @@ def _endpoint(address: str) -> Endpoint:
     return Endpoint(host=host, port=port)
 
 
-def access(  # noqa: PLR0913 - one for each setting
+def build_config(  # noqa: PLR0913 - one for each setting
     url: str,
     *,
     prefix: str = "orderwright",

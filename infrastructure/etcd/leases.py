@@ -33,7 +33,7 @@ from orderwright.infrastructure.etcd.json_encoding import (
 )
 from orderwright.infrastructure.postgres import fencing_tokens
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.fencing_tokens import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 
 RELEASE_TIMEOUT_S = 2.0
 BATCH_SIZE = 64  # etcd allows at most 128 operations per transaction
@@ -83,7 +83,7 @@ class EtcdLeases:
     can therefore also protect actions outside the database.
     """
 
-    def __init__(self, client: Etcd, fences: Fences, *, clock: Callable[[], float] = boot_clock) -> None:
+    def __init__(self, client: Etcd, fences: FencingTokens, *, clock: Callable[[], float] = boot_clock) -> None:
         self._client = client
         self._fences = fences
         self._clock = clock

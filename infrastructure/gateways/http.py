@@ -11,14 +11,14 @@ from datetime import UTC, datetime
 from orderwright.domain import id_encoding, outside
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
-from orderwright.infrastructure.gateways import protocol, requests
+from orderwright.infrastructure.gateways import http_endpoints, requests
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
 class HttpRiskAssessor:
-    def __init__(self, pool: protocol.Transport) -> None:
+    def __init__(self, pool: http_endpoints.Transport) -> None:
         self._pool = pool
 
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
@@ -29,11 +29,11 @@ class HttpRiskAssessor:
             currency=request.total.currency,
             country=request.country,
         )
-        return protocol.ASSESS.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.ASSESS.call(self._pool, request.key, body).to_domain()
 
 
 class HttpPaymentGateway:
-    def __init__(self, pool: protocol.Transport) -> None:
+    def __init__(self, pool: http_endpoints.Transport) -> None:
         self._pool = pool
 
     def authorize(
@@ -45,17 +45,17 @@ class HttpPaymentGateway:
             currency=request.amount.currency,
             token=request.token,
         )
-        return protocol.AUTHORIZE.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.AUTHORIZE.call(self._pool, request.key, body).to_domain()
 
     def capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured | outside.Refused | outside.Pending:
         body = requests.Capture(
             authorization=request.authorization, amount=request.amount.amount, currency=request.amount.currency
         )
-        return protocol.CAPTURE.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.CAPTURE.call(self._pool, request.key, body).to_domain()
 
     def void(self, request: outside.VoidPayment) -> outside.PaymentVoided | outside.Refused | outside.Pending:
         body = requests.Void(authorization=request.authorization)
-        return protocol.VOID.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.VOID.call(self._pool, request.key, body).to_domain()
 
     def refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded | outside.Refused | outside.Pending:
         """Refund a capture. If the gateway has no refund endpoint, return `Refused` so that an operator refunds it."""
@@ -65,56 +65,58 @@ class HttpPaymentGateway:
             amount=request.amount.amount,
             currency=request.amount.currency,
         )
-        response = protocol.REFUND.send(self._pool, request.key, body)
-        if response.status in protocol.NOT_OFFERED:
+        response = http_endpoints.REFUND.send(self._pool, request.key, body)
+        if response.status in http_endpoints.NOT_OFFERED:
             return outside.Refused(code=outside.NOT_OFFERED)
-        return parse(response, protocol.REFUND.response_type).to_domain()
+        return parse(response, http_endpoints.REFUND.response_type).to_domain()
 
     def read_payment(self, _order_id: str, reference: str) -> outside.PaymentState:
-        return protocol.PAYMENT_STATE.call(self._pool, reference).to_domain(reference)
+        return http_endpoints.PAYMENT_STATE.call(self._pool, reference).to_domain(reference)
 
     def inquire(self, request: outside.PaymentRequest) -> outside.PaymentAnswer | None:
-        result = protocol.PAYMENT.find(self._pool, request.key)
+        result = http_endpoints.PAYMENT.find(self._pool, request.key)
         return None if result is None else result.to_domain()
 
 
 class HttpCarrier:
-    def __init__(self, pool: protocol.Transport, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
+    def __init__(
+        self, pool: http_endpoints.Transport, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)
+    ) -> None:
         self._clock = clock
         self._pool = pool
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
-        return protocol.BUY_LABEL.call(self._pool, request.key, _label_body(request)).to_domain()
+        return http_endpoints.BUY_LABEL.call(self._pool, request.key, _label_body(request)).to_domain()
 
     def buy_return_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
-        response = protocol.BUY_RETURN_LABEL.send(self._pool, request.key, _label_body(request))
-        if response.status in protocol.NOT_OFFERED:
+        response = http_endpoints.BUY_RETURN_LABEL.send(self._pool, request.key, _label_body(request))
+        if response.status in http_endpoints.NOT_OFFERED:
             return outside.Refused(code=outside.NOT_OFFERED)
-        return parse(response, protocol.BUY_RETURN_LABEL.response_type).to_domain()
+        return parse(response, http_endpoints.BUY_RETURN_LABEL.response_type).to_domain()
 
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
-        return protocol.REFUND_LABEL.call(
+        return http_endpoints.REFUND_LABEL.call(
             self._pool, request.key, requests.RefundLabel(tracking=request.tracking)
         ).to_domain()
 
     def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted | outside.Refused | outside.Pending:
-        return protocol.HAND_OVER.call(
+        return http_endpoints.HAND_OVER.call(
             self._pool, request.key, requests.HandOver(tracking=request.tracking)
         ).to_domain()
 
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
-        response = protocol.TRACK.get(self._pool, request.tracking)
-        if has_error_code(response, protocol.NOT_SCANNED.status, protocol.NOT_SCANNED.error):
+        response = http_endpoints.TRACK.get(self._pool, request.tracking)
+        if has_error_code(response, http_endpoints.NOT_SCANNED.status, http_endpoints.NOT_SCANNED.error):
             return outside.ParcelStatus(status="in_transit", at=self._clock())
-        return parse(response, protocol.TRACK.response_type).to_domain()
+        return parse(response, http_endpoints.TRACK.response_type).to_domain()
 
     def inquire(self, request: outside.ParcelRequest) -> outside.ParcelAnswer | None:
-        result = protocol.PARCEL.find(self._pool, request.key)
+        result = http_endpoints.PARCEL.find(self._pool, request.key)
         return None if result is None else result.to_domain()
 
 
 class HttpWarehouse:
-    def __init__(self, pool: protocol.Transport) -> None:
+    def __init__(self, pool: http_endpoints.Transport) -> None:
         self._pool = pool
 
     def pick(
@@ -132,23 +134,23 @@ class HttpWarehouse:
             tracking=request.tracking,
             due=request.due,
         )
-        return protocol.PICK.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.PICK.call(self._pool, request.key, body).to_domain()
 
     def follow(self, request: outside.FollowPick) -> outside.PickStatus:
-        return protocol.FOLLOW.call(self._pool, request.reference).to_domain()
+        return http_endpoints.FOLLOW.call(self._pool, request.reference).to_domain()
 
     def stand_down(self, request: outside.StandDownPick) -> outside.PickStoodDown | outside.Refused | outside.Pending:
-        return protocol.STAND_DOWN.call(
+        return http_endpoints.STAND_DOWN.call(
             self._pool, request.key, requests.StandDown(reference=request.reference)
         ).to_domain()
 
     def inquire(self, request: outside.PickRequest) -> outside.PickAnswer | None:
-        result = protocol.PICKING.find(self._pool, request.key)
+        result = http_endpoints.PICKING.find(self._pool, request.key)
         return None if result is None else result.to_domain()
 
 
 class HttpNotifier:
-    def __init__(self, pool: protocol.Transport) -> None:
+    def __init__(self, pool: http_endpoints.Transport) -> None:
         self._pool = pool
 
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
@@ -159,7 +161,7 @@ class HttpNotifier:
             template=request.template,
             facts={name: text for name, text in request.facts if name not in {"carrier", "tracking_url"}},
         )
-        return protocol.NOTIFY.call(self._pool, request.key, body).to_domain()
+        return http_endpoints.NOTIFY.call(self._pool, request.key, body).to_domain()
 
 
 def http_gateways(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> GatewayRouter:

@@ -10,7 +10,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
-from orderwright.infrastructure.gateways.protocol import OPERATIONS, Mutation, Operation, Query
+from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, Mutation, Operation, Query
 
 JsonObject = dict[str, Any]
 

@@ -11,11 +11,11 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
 from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
-from orderwright.infrastructure.gateways import protocol, responses
+from orderwright.infrastructure.gateways import http_endpoints, responses
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 
 PAGE_SIZE = 1000
@@ -34,7 +34,7 @@ def fetch_ledger_pages(
     with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as pool:
         cursor: str | None = "start"
         while cursor is not None:
-            page = protocol.MOVEMENTS.call(pool, cursor)
+            page = http_endpoints.MOVEMENTS.call(pool, cursor)
             yield [entry.to_domain() for entry in page.movements]
             cursor = page.next
 

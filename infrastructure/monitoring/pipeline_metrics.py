@@ -14,11 +14,11 @@ from prometheus_client.registry import Collector
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.ports.outgoing_webhooks import EndpointStatus
-from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.errors import OrderwrightError
-from orderwright.domain.process.attention import Kind
 from orderwright.domain.process.jobs import Step, StepQueueStats
+from orderwright.domain.process.order_problems import Kind
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 log = structlog.get_logger()

@@ -23,7 +23,7 @@ from orderwright.application.engine.telemetry import Send, call_outcome, job_out
 from orderwright.application.support.trace_context import HEADER, format_traceparent
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 FLUSH_TIMEOUT_S = 3.0
@@ -114,7 +114,7 @@ def _traceparent(span: Span) -> str:
     return format_traceparent(context.trace_id, context.span_id, context.trace_flags) if context.is_valid else ""
 
 
-def _job_attributes(key: RunKey) -> dict[str, str]:
+def _job_attributes(key: JobKey) -> dict[str, str]:
     return {
         "orderwright.order_id": decode_id(key.order_id),
         "orderwright.step": key.step.value,

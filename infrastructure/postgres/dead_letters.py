@@ -26,7 +26,7 @@ from orderwright.application.ports.dead_letters import (
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.infrastructure.encryption.key_store import ERASED, EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection
@@ -56,7 +56,7 @@ _TIME_CONDITIONS = {"since": SQL("d.died_at >= %s"), "until": SQL("d.died_at < %
 class PlainNote(NamedTuple):
     """An unencrypted operator note. `order_id` is set for a failed job, and `owner` for a rejected message."""
 
-    letter_id: int
+    dead_letter_id: int
     order_id: str | None
     owner: str | None
     reason: str
@@ -199,7 +199,7 @@ class PostgresDeadLetterTransaction:
 
     def resolve(self, notes: Sequence[Resolution]) -> None:
         arguments = {
-            "ids": [note.letter_id for note in notes],
+            "ids": [note.dead_letter_id for note in notes],
             "states": [note.state.value for note in notes],
             "by": [note.by for note in notes],
             **_note_columns(notes),
@@ -283,7 +283,7 @@ def _to_records(key_store: EnvelopeKeyStore | None, rows: Sequence[Sequence[Any]
 
 
 def _to_record(row: Sequence[Any], keys: Keys | None) -> DeadLetterRecord:
-    job_key = None if row[3] is None else RunKey(row[2], Step(row[3]), row[4], row[5])
+    job_key = None if row[3] is None else JobKey(row[2], Step(row[3]), row[4], row[5])
     headers, body = _decrypt_message(row[22], row[23], row[24], keys)
     return DeadLetterRecord(
         id=row[0],

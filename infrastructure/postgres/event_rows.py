@@ -129,7 +129,7 @@ class AppendCall:
                     job.parked_on,
                 )
             )
-        for desired in request.wanted:
+        for desired in request.new_jobs:
             key = desired.key
             carried = key in request.carried
             self._tables["w"].append((index, key.order_id, key.step, key.part, key.ordinal, desired.due, carried))

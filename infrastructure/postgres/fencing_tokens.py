@@ -14,7 +14,7 @@ from orderwright.infrastructure.postgres.queries import load
 _SQL = load("fencing_tokens")
 
 
-class Fences:
+class FencingTokens:
     """Stores the current fencing token of each lease. Connects per call, because calls are rare.
 
     - A transaction that needs a lease locks the row that stores its token, so no other process can take the lease over.

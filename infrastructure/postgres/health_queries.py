@@ -5,15 +5,15 @@ from typing import Any
 
 from orderwright.application.ports.health_queries import (
     HTTP_API_ROLES,
+    AllocationBacklog,
     JobCounts,
     OpenAuthorization,
-    PlanningBacklog,
     SaturatedService,
     ServerInfo,
     ServerLoad,
 )
 from orderwright.application.projections.order_stages import STAGES
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.migration_files import newest_migration
@@ -30,7 +30,7 @@ def read_server_info(connection: Connection) -> ServerInfo:
     return ServerInfo(*row)
 
 
-class Diagnosis:
+class HealthQueries:
     """Runs each health query on a new connection, because queries are rare and the server may fail at any time."""
 
     def __init__(self, dsn: str) -> None:
@@ -45,13 +45,13 @@ class Diagnosis:
         with translate_errors(), connect(self._dsn, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
-    def job_counts(self, *, resting: Iterable[Step] = ()) -> JobCounts:
+    def job_counts(self, *, blocked_steps: Iterable[Step] = ()) -> JobCounts:
         """Return job queue counts. Jobs of the given paused steps are counted but do not affect `oldest_due_s`."""
-        return JobCounts(*self._fetch_one("job_counts", {"resting": list(resting)}))
+        return JobCounts(*self._fetch_one("job_counts", {"blocked_steps": list(blocked_steps)}))
 
-    def unplanned(self) -> PlanningBacklog:
+    def unplanned(self) -> AllocationBacklog:
         """Return the backlog and progress of fulfillment planning."""
-        return PlanningBacklog(*self._fetch_one("unplanned"))
+        return AllocationBacklog(*self._fetch_one("unplanned"))
 
     def blocker(self) -> tuple[int, str] | None:
         """Return the PID and application name of a session that blocks others."""
@@ -103,13 +103,13 @@ class Diagnosis:
         """Return the running processes whose schema version is older than this program's."""
         return [name for (name,) in self._rows("older_processes", {"newest": newest_migration()})]
 
-    def missing(self, keys: Iterable[RunKey]) -> list[RunKey]:
+    def missing(self, keys: Iterable[JobKey]) -> list[JobKey]:
         """Return the jobs that are not in the job queue."""
         rows = [(key.order_id, key.step, key.part, key.ordinal) for key in keys]
         names = ("orders", "steps", "parts", "ordinals")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
         results = self._rows("missing", arguments)
-        return [RunKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
+        return [JobKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
 
     def orders_without_jobs(self, limit: int) -> list[str]:
         """Return open orders with no job, hold or open dead letter. Recheck them, since orders advance concurrently."""

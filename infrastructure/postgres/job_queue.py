@@ -10,9 +10,9 @@ from typing import Any
 from psycopg.types.json import Jsonb
 
 from orderwright.application.ports.health_queries import SaturatedService
-from orderwright.application.ports.partitions import PartitionSet
+from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
+from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
@@ -35,20 +35,20 @@ class PostgresJobQueue:
         self._sync_clock = sync_clock
         self._liveness_locks: dict[int, LivenessLock] = {}
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         return self._claim("claim", {"orders": list(order_ids), "steps": list(steps), "holder": holder.id})
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         return self._claim_due(limit, steps, holder, timedelta(0))
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         return self._claim_due(limit, steps, holder, WAKEUP_INTERVAL)
 
-    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Run | None:
+    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         return next(iter(self._claim("claim_suspect", {"steps": list(steps), "holder": holder.id})), None)
 
-    def has_overdue_suspects(self, steps: Sequence[Step], patience: timedelta) -> bool:
-        [(waiting,)] = self._rows("has_overdue_suspects", {"steps": list(steps), "patience": patience})
+    def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
+        [(waiting,)] = self._rows("has_overdue_suspects", {"steps": list(steps), "min_wait": min_wait})
         return bool(waiting)
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
@@ -62,16 +62,16 @@ class PostgresJobQueue:
             ).rowcount
 
     def take_due_wakeups(
-        self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
+        self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
         arguments: dict[str, Any] = {"limit": limit, "steps": list(steps)}
-        if portion is None:
+        if partition_set is None:
             rows = self._rows("wake", arguments)
         else:
             partition_arguments = {
-                "partitions": portion.partitions,
-                "mine": sorted(portion.owned),
-                "patience": portion.takeover_after,
+                "partitions": partition_set.partitions,
+                "mine": sorted(partition_set.owned),
+                "min_wait": partition_set.takeover_after,
             }
             rows = self._rows("wake_portion", arguments | partition_arguments)
         return [(Step(step), order_id) for step, order_id in rows]
@@ -95,8 +95,8 @@ class PostgresJobQueue:
 
     def register(self, name: str, lease: timedelta) -> LeaseOwner:
         lock = LivenessLock(self._direct_dsn, name, lease)
-        self._liveness_locks[lock.holder.id] = lock
-        return lock.holder
+        self._liveness_locks[lock.owner.id] = lock
+        return lock.owner
 
     def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
         """Renew over the liveness lock's connection, so that losing the lock also loses the lease."""
@@ -123,7 +123,7 @@ class PostgresJobQueue:
             connection.execute(_SQL["unregister"], {"holder": former.id})
         return count
 
-    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
+    def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int:
         """Release the jobs that the database assigns to this owner but that are not in `held`. Return their number."""
         rows = [(key.order_id, key.step, key.part, key.ordinal, epoch) for key, epoch in held]
         names = ("orders", "steps", "parts", "ordinals", "epochs")
@@ -147,10 +147,10 @@ class PostgresJobQueue:
         with self._database.connection() as connection:
             return connection.execute(_SQL["delete_expired_owners"]).rowcount
 
-    def runs(self, order_id: str | None = None) -> list[RunRow]:
+    def runs(self, order_id: str | None = None) -> list[JobRow]:
         """Return the jobs of one order, or of all orders."""
         rows = self._rows("runs", {"order": order_id})
-        return [RunRow(_key(row[:4]), *row[4:]) for row in rows]
+        return [JobRow(_key(row[:4]), *row[4:]) for row in rows]
 
     def by_step(self) -> list[StepQueueStats]:
         """Return job counts per step, in pipeline order."""
@@ -161,7 +161,7 @@ class PostgresJobQueue:
         """Return all dead letters, oldest first."""
         return [DeadLetter(*row) for row in self._rows("dead_letters", {})]
 
-    def enqueue_missing(self, desired: Iterable[DesiredRun]) -> int:
+    def enqueue_missing(self, desired: Iterable[DesiredJob]) -> int:
         """Enqueue the jobs that are missing from the queue. Return the number inserted."""
         rows = [(job.key.order_id, job.key.step, job.key.part, job.key.ordinal, job.due) for job in desired]
         names = ("orders", "steps", "parts", "ordinals", "dues")
@@ -176,21 +176,21 @@ class PostgresJobQueue:
         with self._database.connection() as connection:
             return connection.execute(_SQL["requeue_orphans"], {"holders": dead_owners}).rowcount
 
-    def _claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta) -> list[Run]:
+    def _claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta) -> list[Job]:
         arguments = {"limit": limit, "steps": list(steps), "holder": holder.id, "ahead": ahead}
         return self._claim("claim_due", arguments)
 
-    def _claim(self, name: str, arguments: dict[str, Any]) -> list[Run]:
+    def _claim(self, name: str, arguments: dict[str, Any]) -> list[Job]:
         rows = self._rows(name, arguments)
         if rows:
             self._sync_clock(rows[0][8])
-        return [Run(_key(row[:4]), *row[4:8]) for row in rows]
+        return [Job(_key(row[:4]), *row[4:8]) for row in rows]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         with self._database.connection() as connection:
             return connection.execute(_SQL[name], arguments).fetchall()
 
 
-def _key(columns: Sequence[Any]) -> RunKey:
+def _key(columns: Sequence[Any]) -> JobKey:
     order_id, step, part, ordinal = columns
-    return RunKey(order_id, Step(step), part, ordinal)
+    return JobKey(order_id, Step(step), part, ordinal)

@@ -37,8 +37,8 @@ class PostgresLeases:
 
     def register(self, name: str, time: timedelta) -> LeaseOwner:
         lock = LivenessLock(self._dsn, name, time)
-        self._liveness_locks[lock.holder.id] = lock
-        return lock.holder
+        self._liveness_locks[lock.owner.id] = lock
+        return lock.owner
 
     def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         arguments = {"name": name, "holder": holder.id, "time": time, "outside": outside}

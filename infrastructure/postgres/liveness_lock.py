@@ -44,7 +44,7 @@ class LivenessLock:
         idle = f"{int(lease.total_seconds() * 1000)}ms"
         self._connection = connect(dsn, application="orderwright beacon", idle_session_timeout=idle)
         try:
-            self.holder = self._register(name, lease)
+            self.owner = self._register(name, lease)
         except BaseException:
             self.close()
             raise
@@ -84,7 +84,7 @@ class LivenessLock:
         """Renew the registration. Return False if it has expired or the connection is closed."""
         if self.is_closed:
             return False
-        return bool(self.rows(_SQL["renew"], {"holder": self.holder.id, "lease": lease}))
+        return bool(self.rows(_SQL["renew"], {"holder": self.owner.id, "lease": lease}))
 
     def close(self) -> None:
         """Close the connection, which releases the lock."""

@@ -15,9 +15,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from orderwright.application.business_rules import RuleOrder
     from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-    from orderwright.application.projections.batch import Batch
     from orderwright.application.projections.projection import Projection, handles
     from orderwright.application.projections.table import Table
+    from orderwright.application.projections.write_batch import Batch
     from orderwright.application.submission import FieldError, Refusal
     from orderwright.domain.errors import (
         BrokerUnavailable,
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
         Transient,
     )
     from orderwright.entrypoints.client.client import Client
-    from orderwright.entrypoints.client.order_desk import OrderDesk
+    from orderwright.entrypoints.client.order_command_client import OrderDesk
     from orderwright.entrypoints.client.order_producer import OrderProducer
     from orderwright.entrypoints.client.subscription import Subscription
 
@@ -70,13 +70,13 @@ _EXPORTS_BY_MODULE = {
         *("NotFound", "PermissionDenied", "StoreUnavailable", "Transient"),
     ),
     "application.business_rules": ("RuleOrder",),
-    "application.projections.batch": ("Batch",),
+    "application.projections.write_batch": ("Batch",),
     "application.projections.projection": ("Projection", "handles"),
     "application.projections.table": ("Table",),
     "application.submission": ("FieldError", "Refusal"),
     "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
     "entrypoints.client.client": ("Client",),
-    "entrypoints.client.order_desk": ("OrderDesk",),
+    "entrypoints.client.order_command_client": ("OrderDesk",),
     "entrypoints.client.order_producer": ("OrderProducer",),
     "entrypoints.client.subscription": ("Subscription",),
 }

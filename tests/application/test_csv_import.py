@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.csv_import import StockTable, parse_units, read_cancellations
+from orderwright.application.stock_and_cancellation_csv import StockTable, parse_units, read_cancellations
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 

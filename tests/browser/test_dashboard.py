@@ -48,8 +48,8 @@ def every_page(shop: Shop) -> list[str]:
     if not shop.rows("SELECT 1 FROM order_summary_v1 WHERE order_id = %s", LONG_ID):
         shop.process_orders(LONG_ID, sku=LONG_ID)
         shop.process_orders("DEAD", behavior=RISK_IS_DOWN)
-    [(letter_id,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
-    parts = {"<key:order_id>": LONG_ID, "<int:letter_id>": str(letter_id), "<int:number>": "1"}
+    [(dead_letter_id,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
+    parts = {"<key:order_id>": LONG_ID, "<int:dead_letter_id>": str(dead_letter_id), "<int:number>": "1"}
     paths = [route.path for route in ROUTES if route.method == "GET" and route.name != "export"]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]

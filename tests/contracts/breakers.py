@@ -12,9 +12,9 @@ import pytest
 
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, Permit, State
 from orderwright.application.breakers.outliers import FailingOrder
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.breakers.state_machine import apply
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 OPENED = Changed(before=State.CLOSED, after=State.OPEN, why="20 of the last 20 calls failed")
@@ -45,8 +45,8 @@ FULL_BREAKER = Breaker(
 TIMEOUT_S = 20.0
 
 
-def run(number: int = 1) -> Run:
-    return Run(RunKey(f"o-{number}", Step.AUTHORIZE), 1, number)
+def run(number: int = 1) -> Job:
+    return Job(JobKey(f"o-{number}", Step.AUTHORIZE), 1, number)
 
 
 @contextmanager
@@ -132,7 +132,7 @@ class SharedBreakerContract:
     """Circuit breaker behavior when several processes share one store."""
 
     def test_half_open_permit_limit_holds_across_processes(self, breaker_store: BreakerStore) -> None:
-        fleet = [FleetBreakers(breaker_store, process=f"w{number}", limits=LIMITS) for number in range(20)]
+        fleet = [SharedBreakers(breaker_store, process=f"w{number}", limits=LIMITS) for number in range(20)]
         self.open(breaker_store)
         for breakers in fleet:
             breakers.refresh()
@@ -143,14 +143,14 @@ class SharedBreakerContract:
         assert (stored.state, len(stored.permits)) == (State.HALF_OPEN, LIMITS.permits)
 
     def test_half_open_permit_limit_holds_across_threads(self, breaker_store: BreakerStore) -> None:
-        breakers = FleetBreakers(breaker_store, process="w", limits=LIMITS)
+        breakers = SharedBreakers(breaker_store, process="w", limits=LIMITS)
         self.open(breaker_store)
         breakers.refresh()
         with concurrent_runner(20) as run_concurrently:
             assert sum(run_concurrently(lambda _: breakers.grant("payment", 10))) == LIMITS.permits
 
     def test_concurrent_failures_open_the_breaker_once(self, breaker_store: BreakerStore) -> None:
-        fleet = [FleetBreakers(breaker_store, process=f"w{number}", limits=LIMITS) for number in range(10)]
+        fleet = [SharedBreakers(breaker_store, process=f"w{number}", limits=LIMITS) for number in range(10)]
 
         def fail(number: int) -> int:
             for order in range(LIMITS.minimum_calls):
@@ -163,7 +163,7 @@ class SharedBreakerContract:
 
     def test_permits_of_a_crashed_process_expire(self, breaker_store: BreakerStore) -> None:
         crashed, survivor = (
-            FleetBreakers(breaker_store, process=name, limits=SHORT_PERMITS, refresh_interval_s=0.0)
+            SharedBreakers(breaker_store, process=name, limits=SHORT_PERMITS, refresh_interval_s=0.0)
             for name in ("died", "lives")
         )
         self.open(breaker_store)
@@ -178,7 +178,7 @@ class SharedBreakerContract:
 
     def test_successful_probes_are_counted_across_processes(self, breaker_store: BreakerStore) -> None:
         first, second = (
-            FleetBreakers(breaker_store, process=name, limits=LIMITS, refresh_interval_s=0.0)
+            SharedBreakers(breaker_store, process=name, limits=LIMITS, refresh_interval_s=0.0)
             for name in ("one", "other")
         )
         self.open(breaker_store)
@@ -205,7 +205,7 @@ class SharedBreakerContract:
             tokens_at=now,
         )
         breaker_store.compare_and_set(state, [], process="w")
-        fleet = [FleetBreakers(breaker_store, process=f"w{number}", refresh_interval_s=0.0) for number in range(8)]
+        fleet = [SharedBreakers(breaker_store, process=f"w{number}", refresh_interval_s=0.0) for number in range(8)]
         for breakers in fleet:
             breakers.refresh()
         with concurrent_runner(8) as run_concurrently:

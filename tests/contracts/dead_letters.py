@@ -19,7 +19,7 @@ from orderwright.application.ports.dead_letters import (
     Resolution,
 )
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from tests.contracts.job_queue import WorkerFixtures
 from tests.contracts.store_helpers import Advance, Store, append_request, claim, enqueue, meta, run_key, settle
 
@@ -43,7 +43,7 @@ def where(field: str, *values: object, **options: bool) -> Filter:
     return Filter((FilterTerm(field, values, **options),))
 
 
-def fail_run(store: Store, holder: LeaseOwner, key: RunKey, reason: str) -> None:
+def fail_run(store: Store, holder: LeaseOwner, key: JobKey, reason: str) -> None:
     """Enqueue and claim a run, then fail it permanently."""
     enqueue(store, key)
     settle(store, claim(store, key, holder), "dead", error=reason)
@@ -81,7 +81,9 @@ class DeadLetterContract(WorkerFixtures):
         fail_run(store, holder, key, "first")
         [record] = dead_letter_store.page(ALL)
         with dead_letter_store.transaction() as decision:
-            decision.resolve([Resolution(letter_id=record.id, state=DeadLetterState.RETRIED, by="ada", reason="again")])
+            decision.resolve(
+                [Resolution(dead_letter_id=record.id, state=DeadLetterState.RETRIED, by="ada", reason="again")]
+            )
             decision.append([append_request({}, revived=[key])])
         settle(store, claim(store, key, holder), "dead", error="second")
         [reopened] = dead_letter_store.page(ALL)
@@ -128,7 +130,9 @@ class DeadLetterContract(WorkerFixtures):
     def test_message_that_fails_again_reopens_its_dead_letter(self, dead_letter_store: DeadLetterStore) -> None:
         first = dead_letter_store.add(message(copy_id="c1"))
         with dead_letter_store.transaction() as decision:
-            decision.resolve([Resolution(letter_id=first, state=DeadLetterState.RETRIED, by="ada", reason="again")])
+            decision.resolve(
+                [Resolution(dead_letter_id=first, state=DeadLetterState.RETRIED, by="ada", reason="again")]
+            )
         assert dead_letter_store.add(message(copy_id="c2", reason="still no JSON")) == first
         [record] = dead_letter_store.page(ALL)
         assert (record.state, record.deaths, record.reason) == (DeadLetterState.OPEN, 2, "still no JSON")
@@ -204,7 +208,7 @@ class DeadLetterContract(WorkerFixtures):
             assert decision.get_for_update(sample_ids)[sample_ids[2]].state is DeadLetterState.OPEN
             decision.append([append_request({}, ("letter-9", "noted"))])
             decision.resolve(
-                [Resolution(letter_id=sample_ids[2], state=DeadLetterState.DISCARDED, by="ada", reason="rubbish")]
+                [Resolution(dead_letter_id=sample_ids[2], state=DeadLetterState.DISCARDED, by="ada", reason="rubbish")]
             )
         [record] = dead_letter_store.page(where("state", "discarded"))
         assert (record.noted_by, record.noted_reason) == ("ada", "rubbish")
@@ -232,7 +236,7 @@ class DeadLetterContract(WorkerFixtures):
             other = threading.Thread(target=read_state)
             other.start()
             decision.resolve(
-                [Resolution(letter_id=sample_ids[0], state=DeadLetterState.DISCARDED, by="ada", reason="")]
+                [Resolution(dead_letter_id=sample_ids[0], state=DeadLetterState.DISCARDED, by="ada", reason="")]
             )
         other.join(10)
         assert states == [DeadLetterState.DISCARDED]
@@ -241,7 +245,7 @@ class DeadLetterContract(WorkerFixtures):
         self, dead_letter_store: DeadLetterStore, sample_ids: list[int]
     ) -> None:
         [original] = dead_letter_store.get([sample_ids[2]])
-        note = Resolution(letter_id=original.id, state=DeadLetterState.EDITED, by="ada", reason="comma")
+        note = Resolution(dead_letter_id=original.id, state=DeadLetterState.EDITED, by="ada", reason="comma")
         digest = hashlib.sha256(b"{}").hexdigest()
         with dead_letter_store.transaction() as decision:
             copy_id = decision.copy(original, b"{}", digest, note)
@@ -251,7 +255,7 @@ class DeadLetterContract(WorkerFixtures):
         assert dead_letter_store.add(message(b"{}", message_id=copy.message_id, copy_id="c9")) == copy_id
 
 
-def _decide_and_fail(decision: DeadLetterTransaction, letter_id: int) -> None:
+def _decide_and_fail(decision: DeadLetterTransaction, dead_letter_id: int) -> None:
     decision.append([append_request({}, ("letter-9", "noted"))])
-    decision.resolve([Resolution(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason="")])
+    decision.resolve([Resolution(dead_letter_id=dead_letter_id, state=DeadLetterState.DISCARDED, by="ada", reason="")])
     raise RuntimeError(meta().command_id)

@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldPlaced
-from orderwright.domain.process.jobs import DesiredRun
+from orderwright.domain.process.jobs import DesiredJob
 from tests.contracts.store_helpers import AT, Store, append_request, meta, outcomes, run_key, text_event, texts
 
 
@@ -65,17 +65,17 @@ class AppendingContract:
     def test_multi_stream_append_is_atomic(self, store: Store) -> None:
         store.append([append_request({}, ("payment-o1", "a"))])
         rejected = append_request(
-            {"payment-o1": 0}, ("order-o1", "b"), ("payment-o1", "b"), wanted=[DesiredRun(run_key())]
+            {"payment-o1": 0}, ("order-o1", "b"), ("payment-o1", "b"), new_jobs=[DesiredJob(run_key())]
         )
         assert outcomes(store.append([rejected])) == ["conflict"]
         assert store.read({"order-o1": 0}) == []
         assert store.runs() == []
 
     def test_duplicate_command_is_reported_and_appends_nothing(self, store: Store) -> None:
-        command = append_request({}, ("order-o1", "a"), command="c-1", wanted=[DesiredRun(run_key())])
+        command = append_request({}, ("order-o1", "a"), command="c-1", new_jobs=[DesiredJob(run_key())])
         assert outcomes(store.append([command])) == ["appended"]
         duplicate = append_request(
-            {"order-o1": 1}, ("order-o1", "a"), command="c-1", wanted=[DesiredRun(run_key(part=7))]
+            {"order-o1": 1}, ("order-o1", "a"), command="c-1", new_jobs=[DesiredJob(run_key(part=7))]
         )
         assert outcomes(store.append([command])) == ["repeated"]
         assert outcomes(store.append([duplicate])) == ["repeated"]

@@ -9,9 +9,9 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.ports.partitions import PartitionSet, partition_of
+from orderwright.application.ports.partition_hashing import PartitionSet, partition_of
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from tests.contracts.store_helpers import (
     HOUR,
     Advance,
@@ -92,18 +92,18 @@ class ClaimingContract(WorkerFixtures):
         assert len(store.claim(["o1"], ALL_STEPS, holder)) == 1
 
     def test_carried_job_is_claimed_with_the_appending_workers_token(self, store: Store, holder: LeaseOwner) -> None:
-        wanted = [DesiredRun(run_key("o1")), DesiredRun(run_key("o2"))]
+        wanted = [DesiredJob(run_key("o1")), DesiredJob(run_key("o2"))]
         carried = frozenset({run_key("o1")})
-        store.append([queue_request(wanted=wanted, carried=carried)], holder=holder)
+        store.append([queue_request(new_jobs=wanted, carried=carried)], holder=holder)
         stored = row(store, run_key("o1"))
         assert stored is not None
         assert (stored.state, stored.attempts, stored.holder, stored.epoch) == ("running", 1, holder.id, holder.epoch)
         assert state(store, run_key("o2")) == "ready"
-        assert settle(store, Run(run_key("o1"), 1, holder.epoch), "done") == "appended"
+        assert settle(store, Job(run_key("o1"), 1, holder.epoch), "done") == "appended"
 
     def test_carried_jobs_require_a_lease_owner(self, store: Store) -> None:
         with pytest.raises(ValueError, match="carrie[sd]"):
-            store.append([queue_request(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))])
+            store.append([queue_request(new_jobs=[DesiredJob(run_key())], carried=frozenset({run_key()}))])
 
     def test_each_claim_gets_a_new_fencing_token(self, store: Store, holder: LeaseOwner, other: LeaseOwner) -> None:
         enqueue(store, run_key("o1"), run_key("o2"))
@@ -118,7 +118,7 @@ class ClaimingContract(WorkerFixtures):
     def test_concurrent_workers_never_claim_the_same_job(self, store: Store) -> None:
         orders = [f"o{n}" for n in range(60)]
         enqueue(store, *[run_key(order_id) for order_id in orders])
-        claimed: list[RunKey] = []
+        claimed: list[JobKey] = []
 
         def claim_some(number: int) -> None:
             holder = store.register(f"worker {number}", LONG_LEASE)
@@ -178,7 +178,7 @@ class WakeupContract(WorkerFixtures):
             order_id
             for owned in ({0, 2}, {1})
             for _, order_id in store.take_due_wakeups(
-                99, ALL_STEPS, portion=PartitionSet(partitions=3, owned=owned, takeover_after=HOUR)
+                99, ALL_STEPS, partition_set=PartitionSet(partitions=3, owned=owned, takeover_after=HOUR)
             )
         ]
         assert Counter(wakeups) == dict.fromkeys(orders, 1)
@@ -188,11 +188,11 @@ class WakeupContract(WorkerFixtures):
         assigned = PartitionSet(partitions=64, owned={partition_of("o2", 64)}, takeover_after=HOUR)
         unassigned = PartitionSet(partitions=64, owned=frozenset(), takeover_after=HOUR)
         advance(timedelta(seconds=20))
-        assert list(store.take_due_wakeups(9, ALL_STEPS, portion=unassigned)) == []
-        assert list(store.take_due_wakeups(9, ALL_STEPS, portion=assigned)) == [(Step.LABEL, "o2")]
+        assert list(store.take_due_wakeups(9, ALL_STEPS, partition_set=unassigned)) == []
+        assert list(store.take_due_wakeups(9, ALL_STEPS, partition_set=assigned)) == [(Step.LABEL, "o2")]
         advance(2 * HOUR)
-        assert len(store.take_due_wakeups(2, ALL_STEPS, portion=unassigned)) == 2
-        assert len(store.take_due_wakeups(9, ALL_STEPS, portion=assigned)) == 1
+        assert len(store.take_due_wakeups(2, ALL_STEPS, partition_set=unassigned)) == 2
+        assert len(store.take_due_wakeups(9, ALL_STEPS, partition_set=assigned)) == 1
 
     def test_wakeup_does_not_claim_the_job(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
         enqueue(store, run_key())
@@ -248,10 +248,10 @@ class WorkerLeaseContract(WorkerFixtures):
 
     def test_carried_job_is_requeued_when_the_lease_expires(self, store: Store, advance: Advance) -> None:
         expired = store.register("slow worker", HOUR)
-        store.append([queue_request(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))], holder=expired)
+        store.append([queue_request(new_jobs=[DesiredJob(run_key())], carried=frozenset({run_key()}))], holder=expired)
         advance(2 * HOUR)
         assert store.requeue_orphans() == 1
-        assert settle(store, Run(run_key(), 1, expired.epoch), "done") == "fenced"
+        assert settle(store, Job(run_key(), 1, expired.epoch), "done") == "fenced"
 
     def test_job_claimed_after_lease_expiry_is_an_orphan(self, store: Store, advance: Advance) -> None:
         expired = store.register("slow worker", HOUR)
@@ -307,7 +307,7 @@ class WorkerLeaseContract(WorkerFixtures):
         enqueue(store, run_key("o1"), run_key("o2"), run_key("o3"))
         own_run, other_run = claim(store, run_key("o1"), holder), claim(store, run_key("o2"), other)
         store.append(
-            [queue_request(wanted=[DesiredRun(run_key("o4"))], carried=frozenset({run_key("o4")}))], holder=holder
+            [queue_request(new_jobs=[DesiredJob(run_key("o4"))], carried=frozenset({run_key("o4")}))], holder=holder
         )
         assert store.release(holder) == 2
         assert sorted(order_id for _, order_id in store.take_due_wakeups(9, ALL_STEPS)) == ["o1", "o4"]

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from tests.contracts.job_queue import ALL_STEPS, WorkerFixtures
 from tests.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, row, run_key, settle
 
@@ -107,13 +107,13 @@ class PoisonJobContract(WorkerFixtures):
         assert failure_age(store, claim(store, run_key("o2", Step.RISK), holder)) >= 30 * HOUR
 
 
-def failure_age(store: Store, run: Run) -> timedelta:
+def failure_age(store: Store, run: Job) -> timedelta:
     """Return the time since the run's first counted failure."""
     assert run.failing_since is not None
     return store.now() - run.failing_since
 
 
-def crash(store: Store, advance: Advance, key: RunKey, *, times: int) -> None:
+def crash(store: Store, advance: Advance, key: JobKey, *, times: int) -> None:
     """Simulate workers that crash while holding the run."""
     for _ in range(times):
         worker = store.register("crashing worker", HOUR)
@@ -130,11 +130,11 @@ class RebuildContract(WorkerFixtures):
         enqueue(store, run_key("o1"))
         claim(store, run_key("o1"), holder)
         before = store.runs()
-        timer = DesiredRun(run_key("o3"), store.now() + HOUR)
-        assert store.enqueue_missing([DesiredRun(run_key("o1")), DesiredRun(run_key("o2")), timer]) == 2
+        timer = DesiredJob(run_key("o3"), store.now() + HOUR)
+        assert store.enqueue_missing([DesiredJob(run_key("o1")), DesiredJob(run_key("o2")), timer]) == 2
         assert store.runs("o1") == before
-        assert store.enqueue_missing([DesiredRun(run_key("o2"))]) == 0
+        assert store.enqueue_missing([DesiredJob(run_key("o2"))]) == 0
 
     def test_rebuilt_due_job_gets_an_immediate_wakeup(self, store: Store) -> None:
-        store.enqueue_missing([DesiredRun(run_key("o1")), DesiredRun(run_key("o2"), store.now() + HOUR)])
+        store.enqueue_missing([DesiredJob(run_key("o1")), DesiredJob(run_key("o2"), store.now() + HOUR)])
         assert list(store.take_due_wakeups(9, ALL_STEPS)) == [(Step.LABEL, "o1")]

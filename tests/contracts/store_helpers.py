@@ -14,15 +14,15 @@ from orderwright.application.ports.store import (
     AppendRequest,
     AppendResult,
     EventStore,
+    JobDisposition,
     JobQueue,
     LeaseOwner,
     Meta,
     RecordedEvent,
-    RunDisposition,
     Transaction,
 )
 from orderwright.domain.order import HoldPlaced, HoldReason
-from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
+from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 HOUR = timedelta(hours=1)
@@ -34,13 +34,13 @@ class Store(EventStore, JobQueue, Protocol):
 
     def transaction(self) -> AbstractContextManager[Transaction]: ...
 
-    def runs(self, order_id: str | None = None) -> Sequence[RunRow]: ...
+    def runs(self, order_id: str | None = None) -> Sequence[JobRow]: ...
 
     def dead_letters(self) -> Sequence[DeadLetter]: ...
 
-    def enqueue_missing(self, wants: Iterable[DesiredRun]) -> int: ...
+    def enqueue_missing(self, wants: Iterable[DesiredJob]) -> int: ...
 
-    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
+    def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int: ...
 
     def delete_expired_owners(self) -> int: ...
 
@@ -84,32 +84,32 @@ def outcomes(results: Iterable[AppendResult]) -> list[str]:
     return [result.outcome for result in results]
 
 
-def run_key(order_id: str = "o1", step: Step = Step.LABEL, part: int = 0, ordinal: int = 1) -> RunKey:
-    return RunKey(order_id, step, part, ordinal)
+def run_key(order_id: str = "o1", step: Step = Step.LABEL, part: int = 0, ordinal: int = 1) -> JobKey:
+    return JobKey(order_id, step, part, ordinal)
 
 
-def enqueue(store: Store, *keys: RunKey, due: datetime | None = None) -> None:
+def enqueue(store: Store, *keys: JobKey, due: datetime | None = None) -> None:
     """Enqueue ready runs."""
-    assert outcomes(store.append([queue_request(wanted=[DesiredRun(key, due) for key in keys])])) == ["appended"]
+    assert outcomes(store.append([queue_request(new_jobs=[DesiredJob(key, due) for key in keys])])) == ["appended"]
 
 
-def claim(store: Store, key: RunKey, holder: LeaseOwner) -> Run:
+def claim(store: Store, key: JobKey, holder: LeaseOwner) -> Job:
     """Claim the run, which must be due."""
     [run] = [run for run in store.claim([key.order_id], [key.step], holder) if run.key == key]
     return run
 
 
-def settle(store: Store, run: Run, state: str, **fields: Any) -> str:
+def settle(store: Store, run: Job, state: str, **fields: Any) -> str:
     """Record the result of a claimed run and return the append outcome."""
-    settled = RunDisposition(key=run.key, epoch=run.epoch, state=state, **fields)  # type: ignore[arg-type]
+    settled = JobDisposition(key=run.key, epoch=run.epoch, state=state, **fields)  # type: ignore[arg-type]
     [result] = store.append([queue_request(settled=[settled])])
     return result.outcome
 
 
-def row(store: Store, key: RunKey) -> RunRow | None:
+def row(store: Store, key: JobKey) -> JobRow | None:
     return next((row for row in store.runs(key.order_id) if row.key == key), None)
 
 
-def state(store: Store, key: RunKey) -> str | None:
+def state(store: Store, key: JobKey) -> str | None:
     stored = row(store, key)
     return stored and stored.state

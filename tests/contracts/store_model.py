@@ -7,8 +7,8 @@ applies it.
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RunDisposition
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.application.ports.store import AppendRequest, AppendResult, JobDisposition, LeaseOwner
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from tests.contracts.store_helpers import HOUR, Store, texts
 
 POISON_CRASH_THRESHOLD = 2
@@ -37,14 +37,14 @@ class StoreModel:
     streams: dict[str, list[str]] = field(default_factory=dict)
     log: list[str] = field(default_factory=list)
     commands: set[str] = field(default_factory=set)
-    rows: dict[RunKey, Row] = field(default_factory=dict)
+    rows: dict[JobKey, Row] = field(default_factory=dict)
     leases: dict[int, float] = field(default_factory=dict)
-    dead_letters: set[RunKey] = field(default_factory=set)
+    dead_letters: set[JobKey] = field(default_factory=set)
 
     def version(self, stream: str) -> int:
         return len(self.streams.get(stream, []))
 
-    def has_valid_token(self, settled: RunDisposition) -> bool:
+    def has_valid_token(self, settled: JobDisposition) -> bool:
         row = self.rows.get(settled.key)
         return row is not None and row.state == "running" and row.epoch == settled.epoch
 
@@ -53,7 +53,7 @@ class StoreModel:
         requests: Sequence[AppendRequest],
         results: Sequence[AppendResult],
         holder: LeaseOwner,
-        due_times: dict[RunKey, float],
+        due_times: dict[JobKey, float],
     ) -> None:
         """Validate each result, then apply the accepted requests. `due_times` gives each timer's due hour."""
         assert len(results) == len(requests)
@@ -106,7 +106,7 @@ class StoreModel:
     def _is_stale(self, result: AppendResult) -> bool:
         return result.stream != "" and result.current != result.expected
 
-    def _settle(self, settlements: Iterable[RunDisposition]) -> None:
+    def _settle(self, settlements: Iterable[JobDisposition]) -> None:
         for settled in settlements:
             row = self.rows[settled.key]
             if settled.state == "done":
@@ -121,8 +121,8 @@ class StoreModel:
                 )
                 self.dead_letters |= {settled.key} if settled.state == "dead" else set()
 
-    def _enqueue(self, request: AppendRequest, holder: LeaseOwner, due_times: dict[RunKey, float]) -> None:
-        for desired in request.wanted:
+    def _enqueue(self, request: AppendRequest, holder: LeaseOwner, due_times: dict[JobKey, float]) -> None:
+        for desired in request.new_jobs:
             if desired.key in self.rows:
                 continue
             due = self.now if desired.due is None else due_times[desired.key]
@@ -141,23 +141,23 @@ class StoreModel:
             if (key.order_id, key.step, row.state) == (order_id, Step.ALLOCATE, "ready") and row.due > self.now:
                 self.rows[key] = replace(row, due=self.now, earliest_wake=self.now, latest_wake=self.now)
 
-    def due(self, steps: Sequence[Step]) -> set[RunKey]:
+    def due(self, steps: Sequence[Step]) -> set[JobKey]:
         return {k for k in self.ready(steps) if self.rows[k].crashes < POISON_CRASH_THRESHOLD}
 
-    def suspects(self, steps: Sequence[Step]) -> set[RunKey]:
+    def suspects(self, steps: Sequence[Step]) -> set[JobKey]:
         return {k for k in self.ready(steps) if self.rows[k].crashes >= POISON_CRASH_THRESHOLD}
 
-    def ready(self, steps: Sequence[Step]) -> set[RunKey]:
+    def ready(self, steps: Sequence[Step]) -> set[JobKey]:
         return {k for k, row in self.rows.items() if row.state == "ready" and row.due <= self.now and k.step in steps}
 
-    def overdue(self, steps: Sequence[Step]) -> tuple[set[RunKey], set[RunKey]]:
+    def overdue(self, steps: Sequence[Step]) -> tuple[set[JobKey], set[JobKey]]:
         """Return the runs that must be overdue and those that may be."""
         due = self.due(steps)
         return {k for k in due if self.rows[k].latest_wake <= self.now}, {
             k for k in due if self.rows[k].earliest_wake <= self.now
         }
 
-    def claimed(self, runs: Sequence[Run], holder: LeaseOwner) -> None:
+    def claimed(self, runs: Sequence[Job], holder: LeaseOwner) -> None:
         epochs = {row.epoch for row in self.rows.values()}
         for run in runs:
             row = self.rows[run.key]
@@ -165,7 +165,7 @@ class StoreModel:
             assert run.epoch not in epochs
             self.rows[run.key] = replace(row, state="running", attempts=run.attempts, holder=holder.id, epoch=run.epoch)
 
-    def record_wakeups(self, keys: Iterable[RunKey]) -> None:
+    def record_wakeups(self, keys: Iterable[JobKey]) -> None:
         for key in keys:
             self.rows[key] = replace(self.rows[key], earliest_wake=self.now, latest_wake=self.now + WAKEUP_DELAY)
 

@@ -21,9 +21,9 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from orderwright.application.ports.store import AppendRequest, LeaseOwner, RunDisposition
+from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner
 from orderwright.domain.process import order_stream, payment_stream, stock_stream
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from tests.contracts.store_helpers import HOUR, Advance, Store, meta, text_event
 from tests.contracts.store_model import StoreModel
 
@@ -63,15 +63,15 @@ class StoreMachine(RuleBasedStateMachine):
         self.model.leases[holder.id] = self.model.now + 3
         return holder
 
-    def _key(self, order: int, step: Step, part: int) -> RunKey:
-        return RunKey(f"{self.prefix}{order}", step, part)
+    def _key(self, order: int, step: Step, part: int) -> JobKey:
+        return JobKey(f"{self.prefix}{order}", step, part)
 
     def _streams(self) -> list[str]:
         orders = [f"{self.prefix}{order}" for order in ORDERS]
         return [*map(order_stream, orders), *map(payment_stream, orders), stock_stream(self.prefix, "sku")]
 
     def _draw_request(
-        self, data: st.DataObject, versions: dict[str, int], due_times: dict[RunKey, float]
+        self, data: st.DataObject, versions: dict[str, int], due_times: dict[JobKey, float]
     ) -> AppendRequest:
         """Draw an append request that expects `versions`, or occasionally a wrong version."""
         streams = data.draw(st.lists(st.sampled_from(self._streams()), max_size=3))
@@ -93,32 +93,32 @@ class StoreMachine(RuleBasedStateMachine):
             **self._draw_queue_changes(data, due_times),
         )
 
-    def _draw_queue_changes(self, data: st.DataObject, due_times: dict[RunKey, float]) -> dict[str, Any]:
+    def _draw_queue_changes(self, data: st.DataObject, due_times: dict[JobKey, float]) -> dict[str, Any]:
         keys = st.builds(self._key, st.sampled_from(ORDERS), st.sampled_from(STEPS), st.sampled_from([0, 1]))
         wanted = data.draw(st.lists(keys, max_size=2, unique=True))
-        desired_runs = [self._draw_desired_run(data, key, due_times) for key in wanted]
-        carried = [desired.key for desired in desired_runs if desired.due is None and data.draw(st.booleans())]
+        desired_jobs = [self._draw_desired_run(data, key, due_times) for key in wanted]
+        carried = [desired.key for desired in desired_jobs if desired.due is None and data.draw(st.booleans())]
         return {
             "settled": self._draw_dispositions(data),
-            "wanted": desired_runs,
+            "wanted": desired_jobs,
             "carried": frozenset(carried),
             "dropped": data.draw(st.lists(keys, max_size=1)),
             "revived": data.draw(st.lists(keys, max_size=1)),
             "due_now": data.draw(st.lists(st.sampled_from([f"{self.prefix}{order}" for order in ORDERS]), max_size=1)),
         }
 
-    def _draw_desired_run(self, data: st.DataObject, key: RunKey, due_times: dict[RunKey, float]) -> DesiredRun:
+    def _draw_desired_run(self, data: st.DataObject, key: JobKey, due_times: dict[JobKey, float]) -> DesiredJob:
         if key in due_times or data.draw(st.booleans()):
-            return DesiredRun(key)
+            return DesiredJob(key)
         due_times[key] = self.model.now + 0.5
-        return DesiredRun(key, self.store.now() + HOUR / 2)
+        return DesiredJob(key, self.store.now() + HOUR / 2)
 
-    def _draw_dispositions(self, data: st.DataObject) -> list[RunDisposition]:
+    def _draw_dispositions(self, data: st.DataObject) -> list[JobDisposition]:
         running = sorted((k for k, row in self.model.rows.items() if row.state == "running"), key=str)
         if not running:
             return []
         return [
-            RunDisposition(
+            JobDisposition(
                 key=key,
                 epoch=(self.model.rows[key].epoch or 0) + data.draw(st.sampled_from([0, 0, 0, 0, 1_000_000])),
                 state=data.draw(st.sampled_from(["ready", "answered", "running", "dead", "done"])),
@@ -134,7 +134,7 @@ class StoreMachine(RuleBasedStateMachine):
     @rule(data=st.data(), size=st.integers(1, 3), worker=st.sampled_from([0, 1]))
     def append(self, data: st.DataObject, size: int, worker: int) -> None:
         versions = {stream: self.model.version(stream) for stream in self._streams()}
-        due_times: dict[RunKey, float] = {}
+        due_times: dict[JobKey, float] = {}
         requests = [self._draw_request(data, versions, due_times) for _ in range(size)]
         if len({s.key for request in requests for s in request.settled}) < sum(
             len(request.settled) for request in requests

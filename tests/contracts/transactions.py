@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orderwright.application.ports.store import RunDisposition
-from orderwright.domain.process.jobs import DesiredRun, Run
+from orderwright.application.ports.store import JobDisposition
+from orderwright.domain.process.jobs import DesiredJob, Job
 from tests.contracts.store_helpers import HOUR, Store, append_request, outcomes, run_key, texts
 
 DEADLINE_S = 60.0
@@ -26,7 +26,7 @@ class TransactionContract:
         with store.transaction() as transaction:
             transaction.lock(["o1", "stock-w+s"])
             assert transaction.read({"stock-w+s": 0}) == []
-            transaction.append([append_request({}, ("stock-w+s", "a"), wanted=[DesiredRun(run_key())])])
+            transaction.append([append_request({}, ("stock-w+s", "a"), new_jobs=[DesiredJob(run_key())])])
         assert texts(store.read({"stock-w+s": 0})) == ["a"]
         assert len(store.runs("o1")) == 1
 
@@ -44,7 +44,7 @@ class TransactionContract:
         assert texts(store.read({"order-o1": 0})) == ["a", "b"]
 
     def test_failed_transaction_is_rolled_back(self, store: Store) -> None:
-        store.append([append_request({}, ("order-o1", "before"), wanted=[DesiredRun(run_key())])])
+        store.append([append_request({}, ("order-o1", "before"), new_jobs=[DesiredJob(run_key())])])
         holder = store.register("test", lease=HOUR)
         [run] = store.claim(["o1"], [run_key().step], holder)
         before = (store.runs(), texts(store.read_all(after=0)))
@@ -112,9 +112,9 @@ class _Interrupted(Exception):
     """Raised to abort a transaction."""
 
 
-def _append_and_fail(store: Store, run: Run) -> None:
-    done = [RunDisposition(key=run.key, epoch=run.epoch, state="done")]
-    late = append_request({"order-o1": 1}, ("order-o1", "late"), settled=done, wanted=[DesiredRun(run_key(part=2))])
+def _append_and_fail(store: Store, run: Job) -> None:
+    done = [JobDisposition(key=run.key, epoch=run.epoch, state="done")]
+    late = append_request({"order-o1": 1}, ("order-o1", "late"), settled=done, new_jobs=[DesiredJob(run_key(part=2))])
     with store.transaction() as transaction:
         assert outcomes(transaction.append([late])) == ["appended"]
         assert outcomes(transaction.append([append_request({}, ("order-o2", "x"), command="c-9")])) == ["appended"]

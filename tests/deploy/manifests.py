@@ -12,7 +12,7 @@ import typer.main
 import yaml
 
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.entrypoints.cli.aliases import canonical_name
+from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 from orderwright.entrypoints.cli.registry import app
 
 ROOT = Path(__file__).parents[2]

@@ -6,7 +6,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.id_encoding import encode_id
 from orderwright.infrastructure.postgres.projections import READ_MODELS, status, verify
 from tests.application.projections.histories import generate_history, store_events

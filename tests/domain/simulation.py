@@ -16,7 +16,7 @@ from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, Policy, is_stuck, react, steps
-from orderwright.domain.process.jobs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.steps import refunds, stock_losses, unpaid_parcels
 from orderwright.domain.process.steps.context import on_payment
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
@@ -39,7 +39,7 @@ WITH_INTENT = frozenset(
 class Call:
     """An in-flight request: its run is claimed and its intent recorded, but there is no response yet."""
 
-    run: Run
+    run: Job
     result: steps.StepResult
 
     @property
@@ -59,9 +59,9 @@ class Pipeline:
     views: dict[str, OrderView] = field(default_factory=dict)
     log: dict[str, list[object]] = field(default_factory=dict)
     appended: list[tuple[str, object]] = field(default_factory=list)
-    deferred: dict[RunKey, datetime] = field(default_factory=dict)
-    calls: dict[RunKey, Call] = field(default_factory=dict)
-    dead: set[RunKey] = field(default_factory=set)
+    deferred: dict[JobKey, datetime] = field(default_factory=dict)
+    calls: dict[JobKey, Call] = field(default_factory=dict)
+    dead: set[JobKey] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         for warehouse in WAREHOUSES:
@@ -70,23 +70,23 @@ class Pipeline:
 
     # --- worker actions ---
 
-    def desired_runs(self, order_id: str) -> frozenset[DesiredRun]:
+    def desired_jobs(self, order_id: str) -> frozenset[DesiredJob]:
         return react(self.views[order_id], self.policy)
 
-    def due(self, order_id: str) -> list[RunKey]:
+    def due(self, order_id: str) -> list[JobKey]:
         """Return the runs that can be claimed now."""
-        due = [desired.key for desired in self.desired_runs(order_id) if desired.due is None or desired.due <= self.now]
+        due = [desired.key for desired in self.desired_jobs(order_id) if desired.due is None or desired.due <= self.now]
         return sorted(
             (key for key in due if self.deferred.get(key, self.now) <= self.now and key not in self.dead), key=str
         )
 
-    def all_due(self) -> list[RunKey]:
+    def all_due(self) -> list[JobKey]:
         return [key for order_id in sorted(self.views) for key in self.due(order_id)]
 
-    def begin(self, key: RunKey) -> None:
+    def begin(self, key: JobKey) -> None:
         """Claim and begin a run, dropping any in-flight call of its previous owner."""
-        view, run = self.views[key.order_id], Run(key, 1, 1)
-        lost, scheduled = self.calls.pop(key, None), self.desired_runs(key.order_id)
+        view, run = self.views[key.order_id], Job(key, 1, 1)
+        lost, scheduled = self.calls.pop(key, None), self.desired_jobs(key.order_id)
         needed = steps.stock_to_begin(view, key, WAREHOUSES)
         result = steps.begin(view, run, self._context(needed))
         self._append(key.order_id, result)
@@ -96,12 +96,12 @@ class Pipeline:
         if result.request is None:
             self._assert_finished_or_deferred(key, result)
             return
-        if scheduled == {DesiredRun(key)}:
-            assert self.desired_runs(key.order_id) == scheduled, f"{key}: the intent changed the scheduled runs"
+        if scheduled == {DesiredJob(key)}:
+            assert self.desired_jobs(key.order_id) == scheduled, f"{key}: the intent changed the scheduled runs"
         self._check_intent(key, result, lost)
         self.calls[key] = Call(run, result)
 
-    def conclude(self, key: RunKey, *, lost: bool = False) -> None:
+    def conclude(self, key: JobKey, *, lost: bool = False) -> None:
         """Complete a call, or lose its response. Dead-letter the run if its key has expired and the lookup fails."""
         call = self.calls.pop(key)
         response = self.services.inquire(call.request, self.now) if call.result.inquire else None
@@ -132,7 +132,7 @@ class Pipeline:
                 self.services.send(call.request, self.rng, self.now)
         self.calls.clear()
 
-    def dead_letter(self, key: RunKey) -> None:
+    def dead_letter(self, key: JobKey) -> None:
         """Dead-letter a run as if it had used up its attempts."""
         self.calls.pop(key, None)
         self.dead.add(key)
@@ -146,11 +146,11 @@ class Pipeline:
             self._record_decision(processes.StepRetried, key)
         self.dead.clear()
 
-    def discard(self, key: RunKey) -> None:
+    def discard(self, key: JobKey) -> None:
         """Record that an operator discarded the run."""
         self._record_decision(processes.StepDiscarded, key)
 
-    def restore(self, key: RunKey) -> None:
+    def restore(self, key: JobKey) -> None:
         """Record that an operator restored the run."""
         self._record_decision(processes.StepRestored, key)
 
@@ -160,11 +160,11 @@ class Pipeline:
             self.resolve_manually(key)
         self.retry_dead_letters()
 
-    def _record_decision(self, kind: Callable[..., processes.ProcessEvent], key: RunKey) -> None:
+    def _record_decision(self, kind: Callable[..., processes.ProcessEvent], key: JobKey) -> None:
         event = kind(step=key.step, part=key.part, ordinal=key.ordinal, by="ann", note="", at=self.now)
         self._append_to(key.order_id, processes.process_stream(key.order_id), [event])
 
-    def resolve_manually(self, key: RunKey) -> None:
+    def resolve_manually(self, key: JobKey) -> None:
         """Resolve a run from the service's permanent records, as an operator would."""
         view = self.views[key.order_id]
         if is_rejected_refund(view, key):
@@ -184,7 +184,7 @@ class Pipeline:
         self._assert_finished_or_deferred(key, steps.StepResult())
         self.dead.discard(key)
 
-    def _check_intent(self, key: RunKey, result: steps.StepResult, lost: Call | None) -> None:
+    def _check_intent(self, key: JobKey, result: steps.StepResult, lost: Call | None) -> None:
         """Check that a retry looks up the status first, records nothing new and builds the same request."""
         if key.step not in WITH_INTENT:
             return
@@ -195,20 +195,20 @@ class Pipeline:
         if lost is not None:
             assert result.inquire, f"{key}: the previous owner may have sent the request"
         view = self.views[key.order_id]
-        repeated = steps.begin(view, Run(key, 2, 2), self._context(set()))
+        repeated = steps.begin(view, Job(key, 2, 2), self._context(set()))
         assert repeated == steps.StepResult(
             request=result.request, inquire=True, may_resend=result.may_resend, resend_within=repeated.resend_within
         )
         assert (repeated.resend_within is not None) == result.may_resend, f"{key}: resend without a deadline"
-        assert key in {desired.key for desired in self.desired_runs(key.order_id)}, (
+        assert key in {desired.key for desired in self.desired_jobs(key.order_id)}, (
             f"{key}: a recorded intent is not scheduled"
         )
 
-    def _assert_finished_or_deferred(self, key: RunKey, result: steps.StepResult) -> None:
+    def _assert_finished_or_deferred(self, key: JobKey, result: steps.StepResult) -> None:
         if result.again_after is not None:
             self.deferred[key] = self.now + result.again_after
             return
-        assert key not in {desired.key for desired in self.desired_runs(key.order_id)}, f"{key} is still scheduled"
+        assert key not in {desired.key for desired in self.desired_jobs(key.order_id)}, f"{key} is still scheduled"
 
     def _context(self, needed: set[str]) -> steps.Context:
         book = steps.StockBook({stream: (self.stock(stream), len(self.log[stream])) for stream in needed})
@@ -407,9 +407,9 @@ class Pipeline:
         for order_id, view in self.views.items():
             check_order(view, self.log)
             if not view.order.to_plan():
-                assert RunKey(order_id, Step.RISK) not in {desired.key for desired in self.desired_runs(order_id)}
+                assert JobKey(order_id, Step.RISK) not in {desired.key for desired in self.desired_jobs(order_id)}
             assert not is_stuck(view, self.policy) or view.process.discarded, f"{order_id} is stuck"
-            assert self.desired_runs(order_id) == react(refold(order_id, self.log), self.policy), (
+            assert self.desired_jobs(order_id) == react(refold(order_id, self.log), self.policy), (
                 "the scheduled runs differ after a replay"
             )
         check_stock(self.log, self.views)
@@ -427,7 +427,7 @@ def refold(order_id: str, log: dict[str, list[object]]) -> OrderView:
     return view
 
 
-def open_key(view: OrderView, key: RunKey) -> str:
+def open_key(view: OrderView, key: JobKey) -> str:
     """Return the idempotency key of the run's pending call."""
     parcel = view.fulfillments.get(key.part)
     if parcel and parcel.open == key.step:

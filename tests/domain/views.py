@@ -7,7 +7,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.process import OrderView, Policy, react
-from orderwright.domain.process.jobs import DesiredRun, Step
+from orderwright.domain.process.jobs import DesiredJob, Step
 from orderwright.domain.values import Money
 from tests.domain.examples import NOON, an_order, eur
 
@@ -95,8 +95,8 @@ def captured(view: OrderView, amount: int, number: int = 1) -> OrderView:
 
 def scheduled(view: OrderView) -> set[tuple[Step, int, int]]:
     """Return the scheduled runs as (step, part, ordinal)."""
-    return {(desired.key.step, desired.key.part, desired.key.ordinal) for desired in desired_runs(view)}
+    return {(desired.key.step, desired.key.part, desired.key.ordinal) for desired in desired_jobs(view)}
 
 
-def desired_runs(view: OrderView) -> frozenset[DesiredRun]:
+def desired_jobs(view: OrderView) -> frozenset[DesiredJob]:
     return react(view, POLICY)

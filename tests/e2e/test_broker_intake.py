@@ -62,7 +62,9 @@ class IntakeHarness:
         await_that(lambda: len(self.query(DEAD_LETTERS)) >= count, within_s=TIMEOUT_S)
         store = PostgresStore(self.dsn)
         try:
-            return list(make_dead_letter_store(store).get([letter_id for (letter_id,) in self.query(DEAD_LETTERS)]))
+            return list(
+                make_dead_letter_store(store).get([dead_letter_id for (dead_letter_id,) in self.query(DEAD_LETTERS)])
+            )
         finally:
             store.close()
 

@@ -14,7 +14,7 @@ from psycopg.conninfo import conninfo_to_dict
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Refused
 from orderwright.application.submission import Refusal
 from orderwright.entrypoints.client.order_producer import OrderProducer
-from orderwright.entrypoints.client.transports import BrokerTransport
+from orderwright.entrypoints.client.order_producer_transports import BrokerTransport
 from tests.corpus import document
 from tests.e2e.program import ROOT, Program
 from tests.e2e.raw_clients import amqp_connection

@@ -7,7 +7,7 @@ and one rejection rejects the group. A command repeated within a batch is applie
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, RunDisposition, find_duplicates
+from orderwright.application.ports.store import AppendRequest, AppendResult, JobDisposition, find_duplicates
 
 APPENDED = AppendResult(outcome="appended")
 
@@ -18,7 +18,7 @@ class StoreLookups:
 
     version: Callable[[str], int]
     is_done: Callable[[str], bool]
-    has_valid_token: Callable[[RunDisposition], bool]
+    has_valid_token: Callable[[JobDisposition], bool]
 
 
 def compute_results(requests: Sequence[AppendRequest], lookups: StoreLookups) -> list[AppendResult]:

@@ -12,7 +12,7 @@ from orderwright.application.ports.dead_letters import (
     RejectedMessage,
     Resolution,
 )
-from orderwright.domain.process.jobs import RunKey, RunRow
+from orderwright.domain.process.jobs import JobKey, JobRow
 from tests.memory.dead_letter_grouping import cause_of, group_of
 from tests.memory.undo_log import UndoLog
 
@@ -32,7 +32,7 @@ class DeadLetterTable:
     def get(self, ids: Iterable[int]) -> list[DeadLetterRecord]:
         return [self._rows[record_id] for record_id in sorted(set(ids)) if record_id in self._rows]
 
-    def add_run(self, row: RunRow, reason: str, first_tried_at: datetime | None) -> None:
+    def add_run(self, row: JobRow, reason: str, first_tried_at: datetime | None) -> None:
         """Insert or reopen the run's dead letter, as the SQL function `change_work` does."""
         existing = next((record for record in self._rows.values() if record.run == row.key), None)
         if existing is None:
@@ -40,7 +40,7 @@ class DeadLetterTable:
             return
         self._reopen(existing, reason, attempts=row.attempts)
 
-    def mark_obsolete(self, key: RunKey) -> None:
+    def mark_obsolete(self, key: JobKey) -> None:
         """Mark the run's open dead letter obsolete, because the order no longer needs the run."""
         for record in self.all():
             if record.run == key and record.state is DeadLetterState.OPEN:
@@ -61,7 +61,7 @@ class DeadLetterTable:
 
     def resolve(self, notes: Sequence[Resolution]) -> None:
         for note in notes:
-            record = self._rows[note.letter_id]
+            record = self._rows[note.dead_letter_id]
             self._put(
                 replace(record, state=note.state, noted_by=note.by, noted_reason=note.reason, noted_at=self._clock())
             )
@@ -110,7 +110,7 @@ class DeadLetterTable:
             headers=dict(message.headers),
         )
 
-    def _new(self, reason: str, run: RunKey | None, origin: str = "") -> DeadLetterRecord:
+    def _new(self, reason: str, run: JobKey | None, origin: str = "") -> DeadLetterRecord:
         now = self._clock()
         return DeadLetterRecord(
             id=self._next_id(),

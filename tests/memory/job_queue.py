@@ -6,9 +6,9 @@ from functools import partial
 from itertools import count
 
 from orderwright.application.ports.dead_letters import dead_letter
-from orderwright.application.ports.partitions import PartitionSet
+from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
+from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.job_table import JobTable
 from tests.memory.undo_log import UndoLog
@@ -29,28 +29,28 @@ class MemoryJobQueue:
         self._leases: dict[int, datetime] = {}
         self._random = random
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
             rows = [row for order_id in dict.fromkeys(order_ids) for row in self._work.rows(order_id)]
             return self._work.claim(self._work.due(rows, steps), holder)
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
             return self._work.claim(self._work.overdue(limit, steps), holder)
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
             rows = sorted(self._work.due(self._work.rows(), steps), key=lambda row: row.wake_at)
             return self._work.claim(rows[:limit], holder)
 
-    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Run | None:
+    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         with self._changes.atomic():
             rows = sorted(self._work.suspects(steps), key=lambda row: row.due_at)
             return next(iter(self._work.claim(rows[:1], holder)), None)
 
-    def has_overdue_suspects(self, steps: Sequence[Step], patience: timedelta) -> bool:
+    def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
         with self._changes.atomic():
-            cutoff = self._clock() - patience
+            cutoff = self._clock() - min_wait
             return any(row.due_at <= cutoff for row in self._work.suspects(steps))
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
@@ -64,10 +64,10 @@ class MemoryJobQueue:
             return sum(self._work.exclude_outage_time(row, began, ended) for row in rows)
 
     def take_due_wakeups(
-        self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
+        self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
         with self._changes.atomic():
-            rows = self._work.overdue(limit, steps, portion)
+            rows = self._work.overdue(limit, steps, partition_set)
             for row in rows:
                 self._work.record_wakeup(row)
             return [(row.key.step, row.key.order_id) for row in rows]
@@ -107,7 +107,7 @@ class MemoryJobQueue:
         with self._changes.atomic():
             return self.release(former) + self._work.clear_false_crashes(former.id)
 
-    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
+    def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int:
         """Release the owner's runs that are not listed in `held`, and return their number."""
         tracked = set(held)
         with self._changes.atomic():
@@ -135,7 +135,7 @@ class MemoryJobQueue:
                 del self._leases[holder]
             return len(expired)
 
-    def runs(self, order_id: str | None = None) -> list[RunRow]:
+    def runs(self, order_id: str | None = None) -> list[JobRow]:
         """Return all runs, or those of one order."""
         with self._changes.atomic():
             return sorted(self._work.rows(order_id), key=lambda row: (row.key.order_id, row.due_at))
@@ -145,12 +145,12 @@ class MemoryJobQueue:
         with self._changes.atomic():
             return [dead_letter(record) for record in self.dead_letter_table.all()]
 
-    def enqueue_missing(self, wants: Iterable[DesiredRun]) -> int:
+    def enqueue_missing(self, wants: Iterable[DesiredJob]) -> int:
         """Insert missing runs, as `work rebuild` does, and return their number."""
         with self._changes.atomic():
             return sum(self._work.enqueue(want) for want in wants)
 
-    def _requeue(self, matches: Callable[[RunRow], bool], *, keep_attempt: bool = True) -> int:
+    def _requeue(self, matches: Callable[[JobRow], bool], *, keep_attempt: bool = True) -> int:
         rows = [row for row in self._work.rows() if row.state == "running" and matches(row)]
         for row in rows:
             self._work.requeue(row, keep_attempt=keep_attempt)

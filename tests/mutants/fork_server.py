@@ -17,7 +17,7 @@ from typing import Any
 
 PRELOADED = (
     "entrypoints.cli.registry",
-    "entrypoints.bootstrap.runtime",
+    "entrypoints.bootstrap.dependency_container",
     "entrypoints.bootstrap.processes",
     "application.intake.accept",
     "application.intake.submit",

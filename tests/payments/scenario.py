@@ -18,7 +18,7 @@ from orderwright.application.commands.parcels import ShipParcel
 from orderwright.application.commands.payments import ChangePaymentToken, CollectPayment, RefundOrder
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView, Policy, attention, extend
+from orderwright.domain.process import OrderView, Policy, extend, order_problems
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
@@ -226,7 +226,7 @@ class Scenario:
             self.step("decide lost")
         self._quiesce(120)
         shipped = [parcel for parcel in self.view.fulfillments.values() if parcel.handed_over]
-        self.oracle.check_balance(shipped, attention.order_items(self.view))
+        self.oracle.check_balance(shipped, order_problems.order_items(self.view))
 
     def _quiesce(self, *waits):
         for minutes in waits:
@@ -242,7 +242,7 @@ class Scenario:
         dead = [(run.key.step.value, run.last_error) for run in self.store.runs() if run.state == "dead"]
         assert all(step == "refund" for step, _ in dead), f"dead letter: {dead}"
         self.oracle.check_ledger(self.view.payment)
-        self.oracle.check_open_order(attention.order_items(self.view), closed=self.view.order.closed)
+        self.oracle.check_open_order(order_problems.order_items(self.view), closed=self.view.order.closed)
 
     def _act(self, action):
         self.trace(action.strip())

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands import payments as commands
-from orderwright.domain.process import attention, capture_amounts, payment_sync, steps
+from orderwright.domain.process import capture_amounts, order_problems, payment_sync, steps
 from orderwright.domain.process.steps import payment_sync as sync
 from orderwright.domain.process.steps.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
@@ -54,8 +54,8 @@ BUGS = {
     "refunds never fail": (68, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
     "unused payments are not voided": (14, "authorization", payment_sync, "_unused_payments", returns(())),
-    "shortfalls are not listed": (0, "unlisted", attention, "order_items", hides("shortfall")),
-    "money owed is not listed": (21, "unlisted", attention, "order_items", hides("money_owed")),
+    "shortfalls are not listed": (0, "unlisted", order_problems, "order_items", hides("shortfall")),
+    "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
 
 
@@ -89,7 +89,7 @@ def test_the_ledger_has_the_prepayment_of_an_order_held_before_its_authorization
     ],
 )
 def test_a_later_refund_at_stripe_counts_toward_a_failed_refund(actions, expected):
-    items = attention.order_items(run(f"manual: submit; ship; {actions}").view)
+    items = order_problems.order_items(run(f"manual: submit; ship; {actions}").view)
     assert {item.key: item.amount.amount for item in items} == expected
     assert ("Retry" in items[0].action) == (expected["refund-1"] == 500)
 
@@ -98,7 +98,7 @@ def test_a_later_refund_at_stripe_counts_toward_a_failed_refund(actions, expecte
 def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
     scenario = run(f"{checkout} split digital: submit; ship; stock pot; ship")
     assert scenario.oracle.captures().total() == scenario.oracle.total
-    assert not attention.order_items(scenario.view)
+    assert not order_problems.order_items(scenario.view)
 
 
 @pytest.mark.parametrize("name", BUGS)

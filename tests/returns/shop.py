@@ -9,7 +9,7 @@ from msgspec import structs, to_builtins
 from orderwright import commands as c
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.process import Policy
-from orderwright.domain.process.attention import order_items
+from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.infrastructure.serialization.codec import encode
 from tests.checker import inventory

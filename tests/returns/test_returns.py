@@ -8,7 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
-from orderwright.domain.process.attention import order_items
+from orderwright.domain.process.order_problems import order_items
 from tests.domain.examples import eur
 from tests.payments.scenario import Scenario
 

@@ -15,7 +15,7 @@ from examples.daily_revenue import DailyRevenue
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.postgres import grants, migrate
-from orderwright.infrastructure.postgres.health_queries import Diagnosis
+from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.table_swap import rollback
@@ -210,14 +210,14 @@ def test_security_definer_functions_set_their_search_path(database: str) -> None
 
 
 def test_doctor_reports_logins_that_can_modify_events(database: str, logins: Logins) -> None:
-    reader, owner = Diagnosis(logins["reader"]), str(conninfo_to_dict(database)["user"])
+    reader, owner = HealthQueries(logins["reader"]), str(conninfo_to_dict(database)["user"])
     assert reader.overprivileged_roles() == {}
     with psycopg.connect(database, application_name="orderwright"):
         assert reader.overprivileged_roles() == {owner: ["orderwright"]}
     with psycopg.connect(database, autocommit=True) as connection:
         writer = str(conninfo_to_dict(logins["writer"])["user"])
         connection.execute(sql.SQL("GRANT TRUNCATE ON events TO {}").format(sql.Identifier(writer)))
-    assert Diagnosis(logins["writer"]).overprivileged_roles() == {writer: ["orderwright doctor"]}
+    assert HealthQueries(logins["writer"]).overprivileged_roles() == {writer: ["orderwright doctor"]}
 
 
 def test_the_search_path_of_every_role_is_fixed(shared_logins: Logins) -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.submission import errors, parse, schema
-from orderwright.application.support import json_documents, secret_files, text_files
+from orderwright.application.support import json_stream_splitter, secret_files, text_files
 from orderwright.infrastructure.gateways import connection, response_classification
 from orderwright.infrastructure.messaging import wakeup_codec
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -47,7 +47,7 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
         ("Gateway response", [connection.MAX_HEADER_BYTES, connection.MAX_BODY_BYTES]),
         ("Gateway `Retry-After`", [int(response_classification.MAX_RETRY_AFTER_S)]),
         ("Secret file", [secret_files.MAX_SECRET_BYTES]),
-        ("Order or stock file", [json_documents.MAX_LINE_BYTES]),
+        ("Order or stock file", [json_stream_splitter.MAX_LINE_BYTES]),
         ("CSV line", [text_files.MAX_LINE_LENGTH]),
     ],
 )

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.jobs import Run
+from orderwright.domain.process.jobs import Job
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory.breakers import MemoryBreakers
@@ -99,7 +99,7 @@ class SimulatedCallPool:
         self._threads.poll()
         self._threads.submit(call)
 
-    def _deliver(self, run: Run, response: Answer | Exception) -> None:
+    def _deliver(self, run: Job, response: Answer | Exception) -> None:
         incarnation, worker = self._incarnation, self._worker
         if isinstance(response, Exception):
             worker.world.oracle.failed(run.key, response)

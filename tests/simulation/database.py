@@ -14,7 +14,7 @@ from typing import Any, Protocol, TypeVar
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, Transaction
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
-from orderwright.domain.process.jobs import Run
+from orderwright.domain.process.jobs import Job
 from tests.memory.store import MemoryStore
 from tests.simulation.scheduler import Scheduler
 from tests.simulation.trace import Trace
@@ -55,9 +55,9 @@ class Auditor(Protocol):
 
     def check_commits(self) -> None: ...
 
-    def claimed(self, runs: Sequence[Run]) -> None: ...
+    def claimed(self, runs: Sequence[Job]) -> None: ...
 
-    def claim_response_lost(self, runs: Sequence[Run]) -> None: ...
+    def claim_response_lost(self, runs: Sequence[Job]) -> None: ...
 
 
 class Database:
@@ -207,7 +207,7 @@ class Connection:
         raise Killed
 
 
-def _claimed(statement: str, result: Any) -> list[Run]:
+def _claimed(statement: str, result: Any) -> list[Job]:
     """Return the runs that a statement claimed."""
     if not statement.startswith("claim"):
         return []

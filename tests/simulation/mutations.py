@@ -7,10 +7,10 @@ from typing import Any, Literal
 
 from msgspec import structs
 
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import manager, scheduling
-from orderwright.domain.process.jobs import DesiredRun, Step
+from orderwright.domain.process.jobs import DesiredJob, Step
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory import store
@@ -61,9 +61,9 @@ def _no_status_lookup(call: Any) -> Any:
 
 
 def _without(*steps: Step) -> Callable[[Any], Any]:
-    def change(desired_runs: Any) -> Any:
-        def filtered(*arguments: Any) -> frozenset[DesiredRun]:
-            return frozenset(run for run in desired_runs(*arguments) if run.key.step not in steps)
+    def change(desired_jobs: Any) -> Any:
+        def filtered(*arguments: Any) -> frozenset[DesiredJob]:
+            return frozenset(run for run in desired_jobs(*arguments) if run.key.step not in steps)
 
         return filtered
 
@@ -95,11 +95,11 @@ MUTATIONS: Mapping[str, Mutation] = {
         SHORT_WINDOW_S,
     ),
     "unused authorization is not voided": Mutation(
-        ((manager, "desired_runs", _without(Step.VOID)),),
+        ((manager, "desired_jobs", _without(Step.VOID)),),
         frozenset({"cancel"}),
     ),
     "no refund of a label": Mutation(
-        ((manager, "desired_runs", _without(Step.REFUND_LABEL)),),
+        ((manager, "desired_jobs", _without(Step.REFUND_LABEL)),),
         frozenset({"cancel", "service unreachable", "response late", "service outage"}),
     ),
     "commands are not deduplicated": Mutation(
@@ -116,8 +116,8 @@ MUTATIONS: Mapping[str, Mutation] = {
     ),
     "breakers let everything through": Mutation(
         (
-            (FleetBreakers, "limited", lambda _: lambda *_: frozenset()),
-            (FleetBreakers, "admit", lambda _: lambda *_: None),
+            (SharedBreakers, "limited", lambda _: lambda *_: frozenset()),
+            (SharedBreakers, "admit", lambda _: lambda *_: None),
         ),
         frozenset({"service outage"}),
     ),

@@ -12,7 +12,7 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain.errors import KeyExpired
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from tests.memory.dead_letters import MemoryDeadLetters
@@ -80,7 +80,7 @@ class Operators:
         else:
             self._manager.retry([dead_letter.id], OPERATOR)
 
-    def _provider_reference(self, run: RunKey) -> str:
+    def _provider_reference(self, run: JobKey) -> str:
         """Return the provider's reference for the run's pending call, even if its idempotency key has expired."""
         order = self._world.oracle.orders[run.order_id]
         parcel = order.parcels.get(f"{run.order_id}+{run.part}")

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
-from orderwright.domain.process.jobs import Run, RunKey
+from orderwright.domain.process.jobs import Job, JobKey
 from tests.simulation import order_model, stock_model
 from tests.simulation.database import Database
 from tests.simulation.order_model import InvariantViolation, Order
@@ -29,9 +29,9 @@ class Oracle:
         self.types: Counter[str] = Counter()
         self.acknowledged: set[str] = set()
         self.attempted: set[str] = set()
-        self.expected_dead: set[RunKey] = set()
-        self.failed_attempts: Counter[RunKey] = Counter()
-        self.epochs: dict[RunKey, int] = {}
+        self.expected_dead: set[JobKey] = set()
+        self.failed_attempts: Counter[JobKey] = Counter()
+        self.epochs: dict[JobKey, int] = {}
         self._database = database
         self._attempts = attempts
         self._versions: Counter[str] = Counter()
@@ -43,18 +43,18 @@ class Oracle:
         if len(self.findings) < MAX_FINDINGS:
             self.findings.append((subject, description))
 
-    def claimed(self, runs: Sequence[Run]) -> None:
+    def claimed(self, runs: Sequence[Job]) -> None:
         """Check the fencing tokens and attempt counts of newly claimed runs."""
         for run in runs:
             self._grant(run.key, run.epoch)
             if run.attempts > self._attempts + 1:
                 self.report(str(run.key), f"attempt {run.attempts} of {self._attempts}")
 
-    def claim_response_lost(self, runs: Sequence[Run]) -> None:
+    def claim_response_lost(self, runs: Sequence[Job]) -> None:
         """Record claims whose response was lost. Each still uses up an attempt."""
         self.failed_attempts.update(run.key for run in runs)
 
-    def failed(self, key: RunKey, error: Exception) -> None:
+    def failed(self, key: JobKey, error: Exception) -> None:
         """Record a failed call to an external service."""
         if isinstance(error, Poison):
             self.expected_dead.add(key)
@@ -110,16 +110,16 @@ class Oracle:
                 self.expected_dead.add(settled.key)
             if settled.state == "dead":
                 self._check_dead_letter(settled.key, settled.error)
-        for desired in request.wanted:
+        for desired in request.new_jobs:
             if desired.key in request.carried:
                 self.epochs.pop(desired.key, None)
 
-    def _grant(self, key: RunKey, epoch: int) -> None:
+    def _grant(self, key: JobKey, epoch: int) -> None:
         if epoch <= self.epochs.get(key, 0):
             self.report(str(key), f"epoch {epoch} was issued after {self.epochs[key]}")
         self.epochs[key] = epoch
 
-    def _check_dead_letter(self, key: RunKey, error: str) -> None:
+    def _check_dead_letter(self, key: JobKey, error: str) -> None:
         if self.failed_attempts[key] < self._attempts and key not in self.expected_dead:
             self.report(str(key), f"a dead letter after {self.failed_attempts[key]} attempts: {error}")
         self.failed_attempts[key] = 0

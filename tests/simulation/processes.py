@@ -9,12 +9,12 @@ from datetime import timedelta
 from random import Random
 from typing import TYPE_CHECKING
 
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.engine.wakeups import best_effort
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import Run
+from orderwright.domain.process.jobs import Job
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.dependencies import Dependencies
@@ -117,7 +117,7 @@ class Worker(Process):
         self.mailbox = Mailbox()
         on_lease_lost = lambda: self.mailbox.put(Interrupt())  # noqa: E731
         self.lease = WorkerLease(self.connection, self.name, settings.lease, on_lease_lost, self.monotonic)
-        self.breakers = FleetBreakers(
+        self.breakers = SharedBreakers(
             FlakyBreakerStore(world.breaker_store, self.connection),
             process=f"{self.name}.{self.incarnation}",
             restore_attempts=self.connection.wrap(world.database.store.restore_attempts),
@@ -148,7 +148,7 @@ class Worker(Process):
         self.schedule_iteration()
         return True
 
-    def receive_response(self, incarnation: int, run: Run, response: Answer | Exception) -> None:
+    def receive_response(self, incarnation: int, run: Job, response: Answer | Exception) -> None:
         """Deliver a response, if the incarnation that made the call is still running."""
         if self.alive and self.incarnation == incarnation:
             self.mailbox.put(CallResult(run, response))

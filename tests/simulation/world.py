@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import RunRow, Step
+from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
@@ -153,7 +153,7 @@ class World:
                 wait_s = min(wait_s, self._lease_left(row, now))
         return self.scheduler.now + wait_s
 
-    def _is_held(self, row: RunRow) -> bool:
+    def _is_held(self, row: JobRow) -> bool:
         """Return whether a live worker is tracking this claim."""
         for worker in self.workers:
             held = worker.alive and worker.loop.in_flight.held.get(row.key)
@@ -161,7 +161,7 @@ class World:
                 return True
         return False
 
-    def _lease_left(self, row: RunRow, now: datetime) -> float:
+    def _lease_left(self, row: JobRow, now: datetime) -> float:
         for worker in self.workers:
             holder = worker.lease._current if worker.alive else None
             if holder is not None and holder.id == row.holder:

@@ -10,7 +10,7 @@ import psycopg
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.memory.clock import Clock
 from tests.memory.store import MemoryStore
@@ -59,11 +59,11 @@ class _FaultMixin:
         with self.faults.around("append"):
             return super().append(units, holder=holder)  # type: ignore[misc, no-any-return]
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self.faults.around("claim"):
             return super().claim(order_ids, steps, holder)  # type: ignore[misc, no-any-return]
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self.faults.around("claim_due"):
             return super().claim_due(limit, steps, holder)  # type: ignore[misc, no-any-return]
 
@@ -75,7 +75,7 @@ class _FaultMixin:
         with self.faults.around("release"):
             return super().release(holder)  # type: ignore[misc, no-any-return]
 
-    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
+    def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int:
         with self.faults.around("release_untracked"):
             return super().release_untracked(holder, held)  # type: ignore[misc, no-any-return]
 

@@ -28,7 +28,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.jobs import RunRow
+from orderwright.domain.process.jobs import JobRow
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
@@ -170,7 +170,7 @@ class Shop(Generic[S, W]):
         """Return whether the job queue is empty."""
         return not self.store.runs()
 
-    def untracked_runs(self, worker: StepWorker) -> list[RunRow]:
+    def untracked_runs(self, worker: StepWorker) -> list[JobRow]:
         """Return the runs that the job queue assigns to the worker but the worker is not tracking."""
         tracked = {(run.key, run.epoch) for run in worker.loop.in_flight.held.values()}
         owned = [row for row in self.store.runs() if row.holder == worker.lease.current.id]
@@ -204,7 +204,7 @@ def order_placed_request(placed: OrderPlaced, store: EventStore, policy: Policy)
         expected={stream: 0},
         events=[(stream, placed)],
         meta=Meta(command_id=f"place:{placed.order_id}"),
-        wanted=list(processes.react(view, policy)),
+        new_jobs=list(processes.react(view, policy)),
     )
 
 

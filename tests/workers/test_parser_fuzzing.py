@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.csv_import import StockTable, read_cancellations
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.reconcile.stock_count import read_count
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock_and_cancellation_csv import StockTable, read_cancellations
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
 from orderwright.infrastructure.gateways.stripe_csv_parser import is_csv, read_payments

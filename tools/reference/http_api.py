@@ -3,7 +3,7 @@
 import inspect
 
 from orderwright.application.api.operation import RAW_BODY, Operation
-from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS
 from tools.reference.markdown import table
 
 

@@ -6,7 +6,7 @@ from textwrap import shorten
 
 from orderwright.application.doctor.findings import check_title
 from orderwright.application.ports.alerts import DailyStats
-from orderwright.application.queries.labels import format_money
+from orderwright.application.queries.display_formatting import format_money
 from orderwright.workers.alerts.throttling import AlertEmail, AlertState, TrackedAlert
 
 MAX_SUBJECT_NAMES_LENGTH = 40

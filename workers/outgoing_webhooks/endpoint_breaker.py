@@ -35,7 +35,7 @@ class EndpointBreaker:
     def grant(self, due: int) -> int:
         """Return how many of the due deliveries may be sent now."""
         self._apply(model.BacklogMeasured(backlog=due))
-        outputs = self._apply(model.RequestGrants(wanted=due, holder=""))
+        outputs = self._apply(model.RequestGrants(count=due, holder=""))
         return sum(output.count for output in outputs if isinstance(output, model.Granted))
 
     def report(self, subject: str, response: Response) -> None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.leases.manager import LeaseManager
-from orderwright.application.ports.partitions import PartitionSet
+from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.domain.errors import StoreUnavailable
 
 SWEEP = "sweep"

@@ -141,7 +141,7 @@ class Relay:
             return False
         open_steps = steps_not_calling(frozenset(Step) - self._paused, self._breakers.limited())
         eligible_steps = [step for step in Step if step in open_steps and not (self._busy and self._has_backlog(step))]
-        due = self._store.take_due_wakeups(self._settings.limit, eligible_steps, portion=assignment.partitions)
+        due = self._store.take_due_wakeups(self._settings.limit, eligible_steps, partition_set=assignment.partitions)
         reach("after_wake_before_publish")
         self._send_wakeups(due)
         reach("after_publish_before_next")

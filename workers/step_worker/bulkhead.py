@@ -28,7 +28,7 @@ class Bulkhead:
         job_limits: Mapping[str, int] | None = None,
     ) -> None:
         self._job_limits = job_limits or {}
-        finishing = [job.key.step for order_inputs in inputs.values() for job in order_inputs.runs()] if inputs else ()
+        finishing = [job.key.step for order_inputs in inputs.values() for job in order_inputs.jobs()] if inputs else ()
         self._jobs_by_service = dict(jobs.jobs_by_service)  # cheaper than a Counter; copied several times per iteration
         for dependency in filter(None, map(DEPENDENCY.get, finishing)):
             self._jobs_by_service[dependency] = self._jobs_by_service.get(dependency, 0) - 1

@@ -11,7 +11,7 @@ from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import Run, RunKey
+from orderwright.domain.process.jobs import Job, JobKey
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
@@ -23,7 +23,7 @@ class ClaimedJobs:
     """
 
     def __init__(self) -> None:
-        self.held: dict[RunKey, Run] = {}
+        self.held: dict[JobKey, Job] = {}
         self.jobs_by_service: Counter[str] = Counter()
         self.waiting: dict[str, Inputs] = {}
         self.conflicts: Counter[str] = Counter()
@@ -32,20 +32,20 @@ class ClaimedJobs:
     def __len__(self) -> int:
         return len(self.held)
 
-    def hold(self, job: Run) -> None:
+    def hold(self, job: Job) -> None:
         """Track a claimed job."""
         dependency = DEPENDENCY.get(job.key.step)
         if dependency is not None and job.key not in self.held:
             self.jobs_by_service[dependency] += 1
         self.held[job.key] = job
 
-    def begin(self, jobs: Iterable[Run]) -> None:
+    def begin(self, jobs: Iterable[Job]) -> None:
         """Track claimed jobs and queue them to start."""
         for job in jobs:
             self.hold(job)
             self._inputs_of(job).to_start.append(job)
 
-    def add_response(self, job: Run, response: Answer | Exception) -> None:
+    def add_response(self, job: Job, response: Answer | Exception) -> None:
         """Queue a response. Discard it if the job was lost since the call; the new owner queries the service again."""
         held = self.held.get(job.key)
         if held is not None and held.epoch == job.epoch:
@@ -66,14 +66,14 @@ class ClaimedJobs:
         """Requeue inputs at the front."""
         self.waiting = {**inputs, **self.waiting}
 
-    def finish(self, keys: Iterable[RunKey]) -> None:
+    def finish(self, keys: Iterable[JobKey]) -> None:
         """Stop tracking these jobs."""
         for key in keys:
             dependency = DEPENDENCY.get(key.step)
             if self.held.pop(key, None) is not None and dependency is not None:
                 self.jobs_by_service[dependency] -= 1
 
-    def drop(self, order_id: str) -> list[Run]:
+    def drop(self, order_id: str) -> list[Job]:
         """Remove all state for an order and return its jobs."""
         jobs = [job for key, job in self.held.items() if key.order_id == order_id]
         self.finish(job.key for job in jobs)
@@ -97,5 +97,5 @@ class ClaimedJobs:
         self.conflicts.clear()
         self.needs_resync = False
 
-    def _inputs_of(self, job: Run) -> Inputs:
+    def _inputs_of(self, job: Job) -> Inputs:
         return self.waiting.setdefault(job.key.order_id, Inputs())

@@ -16,7 +16,7 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.store import JobQueue
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.outside import Request
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
 from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox
@@ -25,7 +25,7 @@ from orderwright.workers.step_worker.mailbox import Mailbox
 class WorkerStore(TransactionalStore, JobQueue, LeaseOwnerRegistry, Protocol):
     """The store operations that a step worker uses."""
 
-    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
+    def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int: ...
 
 
 class Calls(Protocol):

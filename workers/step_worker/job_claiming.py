@@ -15,7 +15,7 @@ from orderwright.application.breakers.interfaces import steps_calling, steps_not
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.workers.step_worker.bulkhead import Bulkhead
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
@@ -213,7 +213,7 @@ class Claims:
             return 0
         return self._claim_and_track(lambda: self._deps.store.claim_oldest(limit, steps, self._deps.lease.current))
 
-    def _claim_and_track(self, claim: Callable[[], Sequence[Run]]) -> int:
+    def _claim_and_track(self, claim: Callable[[], Sequence[Job]]) -> int:
         try:
             claimed = claim()
         except StoreUnavailable:

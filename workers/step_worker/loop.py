@@ -221,7 +221,7 @@ class WorkerLoop:
         self.in_flight.begin(result.deferred)
         for call in result.calls:
             self.in_flight.hold(call.run)
-        if not any(key in self.in_flight.held for key in result.order.desired_runs):
+        if not any(key in self.in_flight.held for key in result.order.desired_jobs):
             self.batch.evict([result.append_request.lock])
         for call in result.calls:
             self._budget.record_call(DEPENDENCY[call.run.key.step])
@@ -265,7 +265,7 @@ class WorkerLoop:
     def _quarantine(self, order_id: str, inputs: Inputs, error: Exception) -> None:
         """Reschedule or dead-letter an order's jobs without loading the order."""
         decider, store, now = self._retry_decider(), self._deps.store, self._deps.store.now()
-        decisions = [(job, decider.crashed(job) or decider.decide(error, job, now)) for job in inputs.runs()]
+        decisions = [(job, decider.crashed(job) or decider.decide(error, job, now)) for job in inputs.jobs()]
         try:
             request = quarantine_request(store, order_id, decisions, now=now, actor=self.settings.name)
             append_result = store.append([request], holder=self._lease.current)[0]
@@ -283,7 +283,7 @@ class WorkerLoop:
     def _runner_options(self, inputs: dict[str, Inputs]) -> RunnerOptions:
         return RunnerOptions(
             steps=self._claims.continuable_steps(),
-            holder=self._lease.current,
+            owner=self._lease.current,
             actor=self.settings.name,
             retry_decider=self._retry_decider(),
             carry=not self._draining and self._claims.may_continue_orders(),

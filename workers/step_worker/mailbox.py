@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from queue import Empty, SimpleQueue
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import Run
+from orderwright.domain.process.jobs import Job
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class WakeUp:
 class CallResult:
     """The response or error from an external call."""
 
-    run: Run
+    run: Job
     response: Answer | Exception
 
 

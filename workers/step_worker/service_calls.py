@@ -24,10 +24,10 @@ from orderwright.application.support.failpoints import reach
 from orderwright.application.support.greenlets import GreenletScheduler, run_blocking
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.workers.step_worker.call_pool_sizing import ConcurrencyControl
 from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, QueuedCall, ThreadCallPool
-from orderwright.workers.step_worker.concurrency_control import ConcurrencyControl
 from orderwright.workers.step_worker.settings import ServiceLimit
 
 log = structlog.get_logger()
@@ -51,7 +51,7 @@ class HungCalls(Exception):
     """Hung calls have left this process unable to call a service."""
 
 
-Deliver = Callable[[Run, "Answer | Exception"], None]
+Deliver = Callable[[Job, "Answer | Exception"], None]
 
 
 class CallDispatcher:
@@ -283,7 +283,7 @@ class CallDispatcher:
             return error
         return response
 
-    def _report(self, dependency: str, job: Run, response: Answer | Exception, elapsed_s: float) -> None:
+    def _report(self, dependency: str, job: Job, response: Answer | Exception, elapsed_s: float) -> None:
         if control := self._controls.get(dependency):
             control.record(job.key.step, response, elapsed_s, self.local_delay_s)
         if not (control and control.handles(response)) or dependency in self._breakers.unhealthy():

@@ -12,7 +12,7 @@ from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry
 from orderwright.application.ports.store import AppendRequest, EventReader, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.process import StepFailed, process_stream
-from orderwright.domain.process.jobs import Run
+from orderwright.domain.process.jobs import Job
 
 MAX_DEAD_LETTER_CRASHES = 3
 
@@ -23,7 +23,7 @@ def crashes_on_load(inputs: Inputs) -> bool:
 
 
 def quarantine_request(
-    reader: EventReader, order_id: str, decisions: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
+    reader: EventReader, order_id: str, decisions: Iterable[tuple[Job, Retry | GiveUp]], *, now: datetime, actor: str
 ) -> AppendRequest:
     """Build the append request that reschedules or dead-letters these jobs. Raises `StoreUnavailable`."""
     pairs = list(decisions)
@@ -40,7 +40,7 @@ def quarantine_request(
     )
 
 
-def _step_failed(job: Run, decision: GiveUp, now: datetime) -> StepFailed:
+def _step_failed(job: Job, decision: GiveUp, now: datetime) -> StepFailed:
     key = job.key
     return StepFailed(
         step=key.step,

@@ -5,9 +5,9 @@ If the customer later returns the same goods, these refunds can be deducted so t
 
 from collections import Counter
 
-from orderwright.domain.process.balance import balance, unexplained_external_refunds
 from orderwright.domain.process.capture_amounts import value_not_cancelled
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
 from orderwright.domain.process.steps.refunds import refunded_units
 from orderwright.domain.values import by_line
 

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 
 from orderwright.domain import outside
 from orderwright.domain.payment import RecordUnknown
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.steps.context import (
@@ -47,7 +47,7 @@ __all__ = [
 ]
 
 
-def begin(view: OrderView, job: Run, context: Context) -> StepResult:
+def begin(view: OrderView, job: Job, context: Context) -> StepResult:
     """Start a step and return its events and its request, if any.
 
     The step is finished when the process manager no longer schedules it.
@@ -57,7 +57,7 @@ def begin(view: OrderView, job: Run, context: Context) -> StepResult:
     return DEFINITIONS[job.key.step].begin(view, job.key, context)
 
 
-def conclude(view: OrderView, job: Run, response: outside.Answer, context: Context) -> StepResult:
+def conclude(view: OrderView, job: Job, response: outside.Answer, context: Context) -> StepResult:
     """Process the response to a step's request. A `Pending` response schedules another poll."""
     handler = DEFINITIONS[job.key.step].conclude
     if handler is None:
@@ -68,7 +68,7 @@ def conclude(view: OrderView, job: Run, response: outside.Answer, context: Conte
     return handler(view, job.key, response, context)
 
 
-def record_unknown_outcome(view: OrderView, job: Run, reason: str, now: datetime) -> StepResult:
+def record_unknown_outcome(view: OrderView, job: Job, reason: str, now: datetime) -> StepResult:
     """Record that the outcome of a payment call is unknown. Other steps record nothing."""
     if not is_payment(job.key.step):
         return StepResult()
@@ -76,7 +76,7 @@ def record_unknown_outcome(view: OrderView, job: Run, reason: str, now: datetime
     return StepResult(changes=on_payment(view, command))
 
 
-def may_have_taken_effect(view: OrderView, job: Run) -> bool:
+def may_have_taken_effect(view: OrderView, job: Job) -> bool:
     """Return whether the job's call may have taken effect, regardless of its latest error."""
     if not is_open(view, job.key):
         return False
@@ -85,13 +85,13 @@ def may_have_taken_effect(view: OrderView, job: Run) -> bool:
     return job.attempts > 1 or job.crashes > 0  # parcels do not record that an outcome is unknown
 
 
-def stock_to_begin(view: OrderView, key: RunKey, warehouses: Sequence[Warehouse]) -> set[str]:
+def stock_to_begin(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams that `begin` needs for this job."""
     streams = DEFINITIONS[key.step].stock_to_begin
     return streams(view, warehouses) if streams else set()
 
 
-def stock_to_conclude(view: OrderView, key: RunKey) -> set[str]:
+def stock_to_conclude(view: OrderView, key: JobKey) -> set[str]:
     """Return the stock streams that `conclude` needs for this job."""
     streams = DEFINITIONS[key.step].stock_to_conclude
     return streams(view, key.part) if streams else set()

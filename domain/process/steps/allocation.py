@@ -13,7 +13,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import CancelReason, Order
 from orderwright.domain.process import warehouse_selection
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id, stock_stream
 from orderwright.domain.process.scheduling import release_date
 from orderwright.domain.process.steps.context import (
@@ -40,7 +40,7 @@ def backordered_stock(view: OrderView) -> set[str]:
     return {stock_stream(backorder.warehouse, backorder.units.sku) for backorder in view.order.backorders}
 
 
-def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     placed, order = require_placed(view), view.order
     if order.holds:
         return _pause_backorders(view, context)

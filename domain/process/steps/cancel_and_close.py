@@ -7,7 +7,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
 from orderwright.domain.process.scheduling import AUTHORIZATION
 from orderwright.domain.process.steps.allocation import backordered_stock, update_backorders
@@ -31,7 +31,7 @@ def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[st
     return backordered_stock(view).union(*(parcel_stock(view, number) for number in open_parcels))
 
 
-def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
+def begin_cancel(view: OrderView, _key: JobKey, context: Context) -> StepResult:
     changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
     cancelled = changes[0][1][0] if changes else None
     if not isinstance(cancelled, orders.LinesCancelled):
@@ -50,7 +50,7 @@ def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
     return StepResult(changes=changes + update_backorders(view, cancelled.backorders, context))
 
 
-def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if key.part == AUTHORIZATION:
         return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
     expired = [reason for reason, hold in view.order.holds.items() if hold.ordinal == key.ordinal]
@@ -70,7 +70,7 @@ def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return StepResult(changes=on_order(view, command))
 
 
-def begin_close(view: OrderView, _key: RunKey, context: Context) -> StepResult:
+def begin_close(view: OrderView, _key: JobKey, context: Context) -> StepResult:
     undelivered = frozenset(
         fulfillment_id(view.order_id, number) for number, parcel in view.fulfillments.items() if parcel.undelivered
     )

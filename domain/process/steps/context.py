@@ -13,7 +13,7 @@ from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import (
     OrderStreamEvent,
     OrderView,
@@ -195,7 +195,7 @@ def require_placed(view: OrderView) -> orders.OrderPlaced:
     return view.order.placed
 
 
-def unexpected_response(key: RunKey, response: outside.Answer) -> Poison:
+def unexpected_response(key: JobKey, response: outside.Answer) -> Poison:
     return Poison(f"{key}: {type(response).__name__} is not a valid response for this step")
 
 

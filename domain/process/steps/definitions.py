@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps import (
     allocation,
@@ -26,7 +26,7 @@ from orderwright.domain.process.warehouse_selection import Warehouse
 class ManualResolution:
     """How an operator resolves a call whose outcome is unknown. `if_happened` and `if_not` explain the two cases."""
 
-    build_response: Callable[[OrderView, RunKey, str, Context], Answer]
+    build_response: Callable[[OrderView, JobKey, str, Context], Answer]
     """Builds the service's response from the reference that the operator entered."""
     if_happened: str
     if_not: str
@@ -41,8 +41,8 @@ class StepDefinition:
     """What the step does, for the CLI and the dashboard."""
     dependency: str | None = None
     """The external service that it calls. Selects the circuit breaker, the call pool and the default retry policy."""
-    begin: Callable[[OrderView, RunKey, Context], StepResult]
-    conclude: Callable[[OrderView, RunKey, Answer, Context], StepResult] | None = None
+    begin: Callable[[OrderView, JobKey, Context], StepResult]
+    conclude: Callable[[OrderView, JobKey, Answer, Context], StepResult] | None = None
     """Records the service's response. Required with a `dependency`."""
     stock_to_begin: Callable[[OrderView, Sequence[Warehouse]], set[str]] | None = None
     """The stock streams that the worker locks and loads for `begin`."""

@@ -10,7 +10,7 @@ from typing import cast, get_args
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.steps import return_labels
@@ -21,7 +21,7 @@ from orderwright.domain.process.steps.manual_responses import MANUAL, captured
 
 def resolve_manually(
     view: OrderView,
-    key: RunKey,
+    key: JobKey,
     happened: bool,  # noqa: FBT001 - the operator's yes/no decision
     reference: str,
     context: Context,
@@ -56,7 +56,7 @@ def resolve_manually(
     return _record_not_done(view, key, reference, context)
 
 
-def _record_not_done(view: OrderView, key: RunKey, reference: str, context: Context) -> StepResult:
+def _record_not_done(view: OrderView, key: JobKey, reference: str, context: Context) -> StepResult:
     if key.step is Step.DELIVER:
         return _record_undelivered(view, key, reference.strip(), context)
     if key.step is Step.RETURN_LABEL:
@@ -66,7 +66,7 @@ def _record_not_done(view: OrderView, key: RunKey, reference: str, context: Cont
     return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordNotDone(at=context.now)))
 
 
-def is_rejected_refund(view: OrderView, key: RunKey) -> bool:
+def is_rejected_refund(view: OrderView, key: JobKey) -> bool:
     """Return whether the job is for a refund that is still owed and has no pending call, as after a rejection."""
     if key.step is not Step.REFUND or is_open(view, key):
         return False
@@ -79,7 +79,7 @@ def is_rejected_refund(view: OrderView, key: RunKey) -> bool:
     return key.ordinal in owed
 
 
-def _settle_refund(view: OrderView, key: RunKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
+def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
     """Record that the refund was paid outside the gateway, for example by bank transfer."""
     if not happened:
         raise CommandRefused("the gateway rejected the refund; retry the dead letter or withdraw the refund")
@@ -90,7 +90,7 @@ def _settle_refund(view: OrderView, key: RunKey, happened: bool, reference: str,
     return StepResult(changes=on_payment(view, settle))
 
 
-def _record_undelivered(view: OrderView, key: RunKey, fate: str, context: Context) -> StepResult:
+def _record_undelivered(view: OrderView, key: JobKey, fate: str, context: Context) -> StepResult:
     if fate not in get_args(fulfillments.Fate):
         raise CommandRefused(
             "the parcel's outcome must be 'lost' or 'returned'; a parcel still in transit needs no resolution",
@@ -100,7 +100,7 @@ def _record_undelivered(view: OrderView, key: RunKey, fate: str, context: Contex
     return StepResult(changes=on_fulfillment(view, key.part, command))
 
 
-def can_resolve(view: OrderView, key: RunKey) -> bool:
+def can_resolve(view: OrderView, key: JobKey) -> bool:
     """Return whether the job has a pending external call or tracks a parcel in transit."""
     parcel = view.fulfillments.get(key.part)
     return is_open(view, key) or (key.step is Step.DELIVER and parcel is not None and parcel.under_way())

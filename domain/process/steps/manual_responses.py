@@ -1,7 +1,7 @@
 """Build an external service's success response when an operator confirms manually that a call succeeded."""
 
 from orderwright.domain import outside
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import Context, require_placed
 from orderwright.domain.values import Money
@@ -9,53 +9,53 @@ from orderwright.domain.values import Money
 MANUAL = "by hand"
 
 
-def authorized(view: OrderView, _key: RunKey, reference: str, context: Context) -> outside.Answer:
+def authorized(view: OrderView, _key: JobKey, reference: str, context: Context) -> outside.Answer:
     pending = view.payment.open
     since = pending.started_at if pending else context.now
     expires_at = since + context.policy.authorization_life
     return outside.PaymentAuthorized(reference=reference, amount=_amount(view), expires_at=expires_at)
 
 
-def captured(view: OrderView, _key: RunKey, reference: str, _context: Context) -> outside.Answer:
+def captured(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
     return outside.PaymentCaptured(reference=reference, amount=_amount(view))
 
 
-def voided(_view: OrderView, _key: RunKey, reference: str, _context: Context) -> outside.Answer:
+def voided(_view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
     return outside.PaymentVoided(reference=reference)
 
 
-def refunded(view: OrderView, _key: RunKey, reference: str, _context: Context) -> outside.Answer:
+def refunded(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
     return outside.PaymentRefunded(reference=reference, amount=_amount(view))
 
 
-def label_bought(view: OrderView, _key: RunKey, reference: str, _context: Context) -> outside.Answer:
+def label_bought(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
     cost = Money(amount=0, currency=require_placed(view).total.currency)
     return outside.LabelBought(tracking=reference, carrier=MANUAL, cost=cost)
 
 
-def return_label(view: OrderView, key: RunKey, reference: str, context: Context) -> outside.Answer:
+def return_label(view: OrderView, key: JobKey, reference: str, context: Context) -> outside.Answer:
     if purchased := view.returns.require(key.part).label.purchased:
         return outside.LabelRefunded(tracking=purchased.tracking)
     return label_bought(view, key, reference, context)
 
 
-def pick_accepted(_view: OrderView, _key: RunKey, reference: str, _context: Context) -> outside.Answer:
+def pick_accepted(_view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
     return outside.PickAccepted(reference=reference)
 
 
-def stood_down(view: OrderView, key: RunKey, _reference: str, _context: Context) -> outside.Answer:
+def stood_down(view: OrderView, key: JobKey, _reference: str, _context: Context) -> outside.Answer:
     return outside.PickStoodDown(reference=view.fulfillments[key.part].pick)
 
 
-def parcel_accepted(_view: OrderView, _key: RunKey, reference: str, context: Context) -> outside.Answer:
+def parcel_accepted(_view: OrderView, _key: JobKey, reference: str, context: Context) -> outside.Answer:
     return outside.ParcelAccepted(scan_id=reference, at=context.now)
 
 
-def label_refunded(view: OrderView, key: RunKey, _reference: str, _context: Context) -> outside.Answer:
+def label_refunded(view: OrderView, key: JobKey, _reference: str, _context: Context) -> outside.Answer:
     return outside.LabelRefunded(tracking=view.fulfillments[key.part].tracking or "")
 
 
-def delivered(_view: OrderView, _key: RunKey, _reference: str, context: Context) -> outside.Answer:
+def delivered(_view: OrderView, _key: JobKey, _reference: str, context: Context) -> outside.Answer:
     return outside.ParcelStatus(status="delivered", at=context.now)
 
 

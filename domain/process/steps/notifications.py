@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from orderwright.domain import outside
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.events import StepSucceeded
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, process_stream
 from orderwright.domain.process.scheduling import Template
 from orderwright.domain.process.steps.context import Context, StepResult, require_placed, unexpected_response
@@ -19,7 +19,7 @@ EmailContent = tuple[str, tuple[tuple[str, str], ...]]
 _MAX_LISTED_LINES = 20
 
 
-def begin_notify(view: OrderView, key: RunKey, _context: Context) -> StepResult:
+def begin_notify(view: OrderView, key: JobKey, _context: Context) -> StepResult:
     """Build the email request. A retry has the same content even if the order has changed since."""
     template, variables = _email_content(view, key)
     if require_placed(view).language:
@@ -35,7 +35,7 @@ def begin_notify(view: OrderView, key: RunKey, _context: Context) -> StepResult:
     return StepResult(request=request)
 
 
-def conclude_notify(_view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.CustomerNotified(message_id=message_id):
             detail = message_id
@@ -47,7 +47,7 @@ def conclude_notify(_view: OrderView, key: RunKey, response: outside.Answer, con
     return StepResult(changes=((process_stream(key.order_id), (done,)),))
 
 
-def _email_content(view: OrderView, key: RunKey) -> EmailContent:  # noqa: PLR0911 - one case per email
+def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR0911 - one case per email
     match key.ordinal:
         case Template.SHIPPED:
             return _shipped_email(view, key.part)

@@ -7,7 +7,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
 from orderwright.domain.process.scheduling import awaits_capture, label_check_ordinal
 from orderwright.domain.process.steps.context import (
@@ -26,12 +26,12 @@ from orderwright.domain.process.steps.label_requests import label_request
 from orderwright.domain.process.steps.payments import expires_too_soon
 
 
-def _pending_since(view: OrderView, key: RunKey) -> datetime | None:
+def _pending_since(view: OrderView, key: JobKey) -> datetime | None:
     parcel = view.fulfillments[key.part]
     return parcel.open_since if parcel.open else None
 
 
-def begin_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request a label. A retry uses the same address as the first attempt."""
     parcel, order = view.fulfillments[key.part], view.order
     address = parcel.address if parcel.open else order.address
@@ -49,7 +49,7 @@ def begin_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return external_call(changes, request, _pending_since(view, key), context)
 
 
-def conclude_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.LabelBought():
             bought = fulfillments.RecordLabel(
@@ -72,7 +72,7 @@ def conclude_label(view: OrderView, key: RunKey, response: outside.Answer, conte
             raise unexpected_response(key, response)
 
 
-def begin_hand_over(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if not view.fulfillments[key.part].open and (deferral := defer_until_payable(view, context)) is not None:
         return deferral
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
@@ -104,7 +104,7 @@ def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
     return min(max((context.now - started_at) / 10, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
 
 
-def conclude_hand_over(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     parcel_id = fulfillment_id(key.order_id, key.part)
     match response:
         case outside.ParcelAccepted(scan_id=scan_id):
@@ -126,7 +126,7 @@ _MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(hours=1)
 TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1))
 
 
-def begin_deliver(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request the tracking status. An untracked parcel is assumed to be delivered after `Policy.unheard_of`."""
     parcel = view.fulfillments[key.part]
     if parcel.followed or parcel.left_at is None:
@@ -137,7 +137,7 @@ def begin_deliver(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=context.now)))
 
 
-def conclude_deliver(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if not isinstance(response, outside.ParcelStatus):
         raise unexpected_response(key, response)
     if key.ordinal > 1:
@@ -157,7 +157,7 @@ def conclude_deliver(view: OrderView, key: RunKey, response: outside.Answer, con
             )
 
 
-def _conclude_label_check(view: OrderView, key: RunKey, response: outside.ParcelStatus, context: Context) -> StepResult:
+def _conclude_label_check(view: OrderView, key: JobKey, response: outside.ParcelStatus, context: Context) -> StepResult:
     """Hold the order if an unshipped parcel's label was voided. The person who voided it may have bought another."""
     if key.ordinal != label_check_ordinal(view.fulfillments[key.part]):
         return StepResult()  # the parcel has shipped, or the worker itself is refunding the label
@@ -178,7 +178,7 @@ def tracking_interval(in_transit: timedelta) -> timedelta:
     return TRACKING_INTERVALS[-1]
 
 
-def begin_refund_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     refund = fulfillments.StartLabelRefund(at=context.now, address=view.order.address)
     changes = on_fulfillment(view, key.part, refund)
     parcel = view.fulfillments[key.part]
@@ -188,7 +188,7 @@ def begin_refund_label(view: OrderView, key: RunKey, context: Context) -> StepRe
     return external_call(changes, request, _pending_since(view, key), context)
 
 
-def conclude_refund_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_refund_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.LabelRefunded():
             command = fulfillments.RecordLabelRefund(at=context.now)

@@ -9,7 +9,7 @@ from datetime import timedelta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_sync import compare
 from orderwright.domain.process.pending_calls import is_open
@@ -28,13 +28,13 @@ MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
 MAX_SYNC_AGE = timedelta(hours=1)
 
 
-def begin_sync(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_sync(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if not context.policy.sync_payments:  # turned off since the request
         return StepResult(changes=compare(view, {}, context.now))
     return StepResult(request=outside.ReadPayments(order_id=key.order_id, references=_references(view, context)))
 
 
-def conclude_sync(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if not isinstance(response, outside.PaymentStates):
         raise unexpected_response(key, response)
     if key.ordinal != sync_ordinal(view):
@@ -55,7 +55,7 @@ def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
     return on_payment(view, payments.RequestSync(reason=reason, at=context.now))
 
 
-def sync_first(view: OrderView, key: RunKey, context: Context) -> StepResult | None:
+def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
     """Return a sync request if the job must not start without the provider's current state, otherwise None."""
     if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
         return None
@@ -69,7 +69,7 @@ def sync_first(view: OrderView, key: RunKey, context: Context) -> StepResult | N
     return StepResult(changes=request_sync(view, reason, context))
 
 
-def _needs_sync(view: OrderView, key: RunKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
+def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
     order, payment = view.order, view.payment
     match key.step:
         case Step.HAND_OVER | Step.PICK:

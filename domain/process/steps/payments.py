@@ -15,10 +15,10 @@ from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
-from orderwright.domain.process.balance import refunds_due
 from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value, value_handed_over, value_ordered
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, payment_stream
+from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.process.steps.context import (
     Changes,
@@ -36,7 +36,7 @@ from orderwright.domain.process.steps.payment_sync import request_sync
 from orderwright.domain.values import Money
 
 
-def begin_risk(view: OrderView, key: RunKey, _context: Context) -> StepResult:
+def begin_risk(view: OrderView, key: JobKey, _context: Context) -> StepResult:
     placed = require_placed(view)
     request = outside.AssessRisk(
         key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
@@ -48,7 +48,7 @@ def begin_risk(view: OrderView, key: RunKey, _context: Context) -> StepResult:
     return StepResult(request=request)
 
 
-def conclude_risk(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if not isinstance(response, outside.RiskVerdict):
         raise unexpected_response(key, response)
     if key.ordinal != view.order.address + 1:
@@ -82,7 +82,7 @@ def _open_key(view: OrderView) -> str | None:
     return view.payment.open.key if view.payment.open else None
 
 
-def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResult:
     placed, pending = require_placed(view), view.payment.open
     due = first_authorization_due(view, context.policy) if view.order.former_tokens and not pending else None
     if due and context.now < due and view.order.to_plan():  # queued for a checkout token that was then replaced
@@ -107,7 +107,7 @@ def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResul
     return external_call(changes, request, _pending_since(view), context)
 
 
-def conclude_authorize(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     now = context.now
     match response:
         case outside.PaymentAuthorized():
@@ -205,7 +205,7 @@ def expires_too_soon(view: OrderView, context: Context) -> bool:
     return deadline is not None and context.now >= deadline
 
 
-def begin_capture(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
     parcel_id = fulfillment_id(key.order_id, key.part)
     pending = view.payment.open
     if pending and pending.amount:
@@ -266,7 +266,7 @@ def _is_final_capture(view: OrderView, number: int, other_shares: Sequence[payme
     return not view.order.to_plan() and all(view.payment.is_paid(parcel.fulfillment_id) for parcel in others)
 
 
-def conclude_capture(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_capture(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     parcel_id, now = fulfillment_id(key.order_id, key.part), context.now
     match response:
         case outside.PaymentCaptured(reference=reference, amount=amount):
@@ -296,7 +296,7 @@ def _expiry_note(view: OrderView, now: datetime) -> str:
     )
 
 
-def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Return what the order does not need: a prepayment, the remainder of its authorization, or an unused payment."""
     payment = view.payment
     if key.part == REFUND_APPROVAL:
@@ -342,7 +342,7 @@ def _approve_due_refunds(view: OrderView, context: Context) -> Changes:
     return on_payment(view, *refunds)
 
 
-def conclude_void(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_void(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.PaymentVoided(reference=reference):
             return StepResult(changes=on_payment(view, payments.RecordVoided(reference=reference, at=context.now)))

@@ -16,7 +16,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, PlaceHold
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, stock_stream
 from orderwright.domain.process.scheduling import LIST_RECHECK
 from orderwright.domain.process.steps.context import (
@@ -45,7 +45,7 @@ SHORT_PICK = "short pick"
 POLL_INTERVALS = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=1), timedelta(minutes=10))
 
 
-def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Ask the warehouse service to ship the parcel, or add it to the pick list."""
     parcel, placed = view.fulfillments[key.part], require_placed(view)
     if not parcel.open and (deferral := defer_until_payable(view, context)) is not None:
@@ -68,7 +68,7 @@ def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return external_call(changes, request, parcel.open_since, context)
 
 
-def conclude_pick(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.PickAccepted(reference=reference):
             command = fulfillments.RecordPick(reference=reference, at=context.now)
@@ -84,7 +84,7 @@ def conclude_pick(view: OrderView, key: RunKey, response: outside.Answer, contex
             raise unexpected_response(key, response)
 
 
-def begin_ship(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Replace an expiring authorization, or poll the warehouse service. Manual shipments are reported by staff."""
     parcel = view.fulfillments[key.part]
     if expires_too_soon(view, context) and (changes := on_payment(view, payments.RecordExpiring(at=context.now))):
@@ -94,7 +94,7 @@ def begin_ship(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return StepResult(again_after=LIST_RECHECK)
 
 
-def conclude_ship(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if not isinstance(response, outside.PickStatus):
         raise unexpected_response(key, response)
     parcel = view.fulfillments[key.part]
@@ -120,7 +120,7 @@ def _poll_interval(waiting: timedelta) -> timedelta:
     return next((interval for interval in POLL_INTERVALS if waiting < interval * 20), POLL_INTERVALS[-1])
 
 
-def begin_stand_down(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_stand_down(view: OrderView, key: JobKey, context: Context) -> StepResult:
     parcel = view.fulfillments[key.part]
     start = fulfillments.StartStandDown(at=context.now)
     if not parcel.pick:
@@ -130,7 +130,7 @@ def begin_stand_down(view: OrderView, key: RunKey, context: Context) -> StepResu
     return external_call(changes, request, parcel.open_since if parcel.open else None, context)
 
 
-def conclude_stand_down(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_stand_down(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.PickStoodDown():
             command = fulfillments.RecordStandDown(at=context.now)

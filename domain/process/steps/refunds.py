@@ -16,11 +16,11 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
 from orderwright.domain.process import non_gateway_refunds
-from orderwright.domain.process.balance import refund_limit
 from orderwright.domain.process.capture_amounts import units_by_line
 from orderwright.domain.process.events import OutsideRefundApproved
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id, process_stream
+from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -190,7 +190,7 @@ def refundable_shipping(view: OrderView) -> int:
     return refundable
 
 
-def begin_refund(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
     number, parcel, share = view.payment.share_of(key.ordinal)
     receipt, pending = view.payment.receipts[parcel], view.payment.open
     if not pending and share.state != "owed" and view.payment.replaced_refunds(share.amount.currency)[number]:
@@ -210,7 +210,7 @@ def begin_refund(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return external_call(changes, request, pending.started_at if pending else None, context)
 
 
-def conclude_refund(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_refund(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     match response:
         case outside.PaymentRefunded(reference=reference, amount=amount):
             record = payments.RecordRefunded(reference=reference, amount=amount, at=context.now)

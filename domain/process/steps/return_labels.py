@@ -2,14 +2,14 @@
 
 from orderwright.domain import outside, returns
 from orderwright.domain.fulfillment import ParcelDetailsSet
-from orderwright.domain.process.jobs import RunKey
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, returns_stream
 from orderwright.domain.process.steps.context import Changes, Context, StepResult, external_call, unexpected_response
 from orderwright.domain.process.steps.label_requests import label_request
 from orderwright.domain.values import by_line
 
 
-def begin_return_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
+def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request the purchase or the refund of the label. `key.part` is the return's number."""
     item, parcel_id = view.returns.require(key.part), f"{key.order_id}:return:{key.part}"
     label = item.label
@@ -45,7 +45,7 @@ def _entered_details(view: OrderView, item: returns.Return) -> ParcelDetailsSet 
     )
 
 
-def conclude_return_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_return_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if key.part not in view.returns.by_number:
         raise unexpected_response(key, response)
     label = view.returns.by_number[key.part].label
@@ -72,7 +72,7 @@ def conclude_return_label(view: OrderView, key: RunKey, response: outside.Answer
     return StepResult(changes=_record(view, event))
 
 
-def record_not_done(view: OrderView, key: RunKey, context: Context) -> Changes:
+def record_not_done(view: OrderView, key: JobKey, context: Context) -> Changes:
     """Record an operator's confirmation that the pending call had no effect."""
     call = view.returns.require(key.part).label.open
     return _record(view, returns.ReturnLabelCallNotDone(number=key.part, key=call.key, at=context.now)) if call else ()

@@ -12,17 +12,17 @@ from werkzeug.routing import Map, Rule
 from werkzeug.wrappers import Request as HttpRequest
 from werkzeug.wrappers import Response
 
-from orderwright.application.api import problems
+from orderwright.application.api import error_responses
 from orderwright.application.api.context import Context
 from orderwright.application.api.dispatch import dispatch
 from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation, Request
-from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.submission import SubmitResult
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.api import api_backend, api_tokens
+from orderwright.entrypoints.bootstrap.api_dependencies import api_backend, api_tokens
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
 from orderwright.entrypoints.web.api.rate_limit import RateLimit
 
@@ -55,12 +55,12 @@ class ApiApplication:
         try:
             response = self._respond(HttpRequest(environ))
         except exceptions.HTTPException as error:
-            problem = problems.http_problem(error.code or 500, error.description or "")
+            problem = error_responses.http_problem(error.code or 500, error.description or "")
             response = _problem_response(problem, dict(error.get_headers()))
         except Exception as error:
-            if (known := problems.to_problem(error)) is None:
+            if (known := error_responses.to_problem(error)) is None:
                 log.exception("an API request failed")
-            problem = known or problems.http_problem(500, _INTERNAL_ERROR)
+            problem = known or error_responses.http_problem(500, _INTERNAL_ERROR)
             response = _problem_response(problem, {"Retry-After": "1"} if problem.status == 503 else {})
         response.headers.update(_HEADERS)
         return response(environ, start_response)
@@ -120,5 +120,5 @@ def _parameters(operation: Operation, request: HttpRequest, segments: Mapping[st
         raise exceptions.BadRequest("an ID in the path must be percent-encoded UTF-8") from None
 
 
-def _problem_response(problem: problems.Problem, headers: Mapping[str, str]) -> Response:
-    return Response(msgspec.json.encode(problem), problem.status, headers, content_type=problems.MEDIA_TYPE)
+def _problem_response(problem: error_responses.Problem, headers: Mapping[str, str]) -> Response:
+    return Response(msgspec.json.encode(problem), problem.status, headers, content_type=error_responses.MEDIA_TYPE)

@@ -7,10 +7,10 @@ from typing import Any
 
 import msgspec
 
-from orderwright.application.api import problems
+from orderwright.application.api import error_responses
 from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation
-from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.submission import MAX_REQUEST_BYTES, SubmitResult
 from orderwright.application.submission import OrderSubmission, order_schema
 from orderwright.domain.id_encoding import MAX_ID_LENGTH
@@ -40,7 +40,7 @@ _IDEMPOTENCY_KEY = {
 
 
 def openapi_document() -> Schema:
-    types: list[Any] = [problems.Problem]
+    types: list[Any] = [error_responses.Problem]
     for operation in OPERATIONS.values():
         types += filter(None, [operation.parameters_type, operation.body_type, operation.result_type])
     references, schemas = msgspec.json.schema_components(types, ref_template=_REFERENCE + "{name}")
@@ -106,7 +106,7 @@ def _responses(operation: Operation, references: Mapping[Any, Schema]) -> Schema
     if result is SubmitResult:
         successes = {"200": "The same order was accepted earlier.", "201": "The order is stored."}
         errors["409"] = "An order with this ID but different content exists."
-    problem = {problems.MEDIA_TYPE: {"schema": references[problems.Problem]}}
+    problem = {error_responses.MEDIA_TYPE: {"schema": references[error_responses.Problem]}}
     return {
         status: {"description": text, "content": content if status in successes else problem}
         for status, text in sorted((successes | errors).items())

@@ -15,7 +15,7 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, Orderwright
 from orderwright.entrypoints.web.dashboard import rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
 from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
-from orderwright.entrypoints.web.dashboard.forms import field_errors
+from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder

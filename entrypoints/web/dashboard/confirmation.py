@@ -15,7 +15,7 @@ from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Units
-from orderwright.entrypoints.web.dashboard.forms import idempotency_key
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 TIMES = "\N{MULTIPLICATION SIGN}"

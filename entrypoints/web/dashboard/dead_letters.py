@@ -11,8 +11,8 @@ from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLet
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
-from orderwright.entrypoints.web.dashboard.forms import required_reason
-from orderwright.entrypoints.web.dashboard.labels import STEPS
+from orderwright.entrypoints.web.dashboard.display_text import STEPS
+from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 PAGE_SIZE = 25
@@ -62,13 +62,13 @@ def index(context: RequestContext) -> Page:
     return Page("dead_letters.html", data)
 
 
-def show(context: RequestContext, letter_id: int) -> Page:
+def show(context: RequestContext, dead_letter_id: int) -> Page:
     """Show a dead letter. Its message body is shown only on request and requires the operate role."""
     revealed = context.reveals_personal_data()
-    detail = context.services.runtime.queries.dead_letter.get(letter_id, personal_data=revealed)
+    detail = context.services.runtime.queries.dead_letter.get(dead_letter_id, personal_data=revealed)
     record, dry_run = detail.record, detail.retry
     if revealed:
-        context.services.users.log_data_access(context.user.actor, [f"dead letter {letter_id}"])
+        context.services.users.log_data_access(context.user.actor, [f"dead letter {dead_letter_id}"])
     is_unknown = detail.resolution == "unknown_outcome"
     data = {
         "record": record,
@@ -85,27 +85,27 @@ def show(context: RequestContext, letter_id: int) -> Page:
     return Page("dead_letter.html", data)
 
 
-def decision_form(name: str, context: RequestContext, letter_id: int) -> Page:
+def decision_form(name: str, context: RequestContext, dead_letter_id: int) -> Page:
     """Show the form that retries, discards, restores or resolves a dead letter."""
-    return Page(f"forms/{name}.html", show(context, letter_id).data)
+    return Page(f"forms/{name}.html", show(context, dead_letter_id).data)
 
 
-def retry(context: RequestContext, letter_id: int) -> Redirect:
+def retry(context: RequestContext, dead_letter_id: int) -> Redirect:
     """Requeue the failed job or message."""
-    return _redirect_or_raise(context.services.dead_letters.retry([letter_id], operator(context))[0])
+    return _redirect_or_raise(context.services.dead_letters.retry([dead_letter_id], operator(context))[0])
 
 
-def discard(context: RequestContext, letter_id: int) -> Redirect:
+def discard(context: RequestContext, dead_letter_id: int) -> Redirect:
     """Close a dead letter without retrying it."""
-    return _redirect_or_raise(context.services.dead_letters.discard([letter_id], operator(context))[0])
+    return _redirect_or_raise(context.services.dead_letters.discard([dead_letter_id], operator(context))[0])
 
 
-def restore(context: RequestContext, letter_id: int) -> Redirect:
+def restore(context: RequestContext, dead_letter_id: int) -> Redirect:
     """Reopen a discarded dead letter."""
-    return _redirect_or_raise(context.services.dead_letters.restore([letter_id], operator(context))[0])
+    return _redirect_or_raise(context.services.dead_letters.restore([dead_letter_id], operator(context))[0])
 
 
-def resolve(context: RequestContext, letter_id: int) -> ViewResult:
+def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
     """Record the outcome of an external operation, as verified by the operator."""
     form, manager = context.request.form, context.services.dead_letters
     happened = {"yes": True, "no": False}.get(form.get("happened", ""))
@@ -121,14 +121,14 @@ def resolve(context: RequestContext, letter_id: int) -> ViewResult:
         reference, captured = "", False
 
     def dry_run() -> Preview | Redirect:
-        if "confirmed" in form and (record := manager.get(letter_id)).state is DeadLetterState.CONCLUDED:
+        if "confirmed" in form and (record := manager.get(dead_letter_id)).state is DeadLetterState.CONCLUDED:
             message = f"Already resolved by {record.noted_by}. The order's timeline shows the outcome."
-            return Redirect(message, "dead_letter", {"letter_id": letter_id}, is_warning=True)
-        effect = manager.preview_resolution(letter_id, happened=happened, reference=reference, taken=captured)
+            return Redirect(message, "dead_letter", {"dead_letter_id": dead_letter_id}, is_warning=True)
+        effect = manager.preview_resolution(dead_letter_id, happened=happened, reference=reference, taken=captured)
         summary = f"Record: {'; '.join(effect)}"
 
         def apply() -> Redirect:
-            outcome = manager.resolve(letter_id, happened, reference, actor, taken=captured, expect=effect)
+            outcome = manager.resolve(dead_letter_id, happened, reference, actor, taken=captured, expect=effect)
             return replace(_redirect_or_raise(outcome), message=f"Dead letter resolved. Effect: {summary}.")
 
         warning = (
@@ -138,7 +138,7 @@ def resolve(context: RequestContext, letter_id: int) -> ViewResult:
         )
         return Preview(summary=summary, effect=effect, apply=apply, warning=f"{warning} This cannot be undone.")
 
-    return confirm(context, f"Dead letter {letter_id}", dry_run)
+    return confirm(context, f"Dead letter {dead_letter_id}", dry_run)
 
 
 def operator(context: RequestContext) -> Operator:
@@ -163,4 +163,6 @@ def _retry_preview(record: DeadLetterRecord, dry_run: DryRunResult) -> str:
 def _redirect_or_raise(outcome: Outcome) -> Redirect:
     if not outcome.done:
         raise CommandRefused(f"dead letter {outcome.letter}: {outcome.message}")
-    return Redirect(f"Dead letter {outcome.letter}: {outcome.message}", "dead_letter", {"letter_id": outcome.letter})
+    return Redirect(
+        f"Dead letter {outcome.letter}: {outcome.message}", "dead_letter", {"dead_letter_id": outcome.letter}
+    )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.printing.printer import Printer
 from orderwright.application.queries.pipeline_overview import SHORT_TTL_S
 from orderwright.application.support.ttl_cache import TtlCache
-from orderwright.domain.process.attention import Kind
+from orderwright.domain.process.order_problems import Kind
 from orderwright.entrypoints.bootstrap.web_users import WebUsers, web_users
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from orderwright.application.dead_letters import parse_filter
 from orderwright.application.ports.dead_letters import Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.dead_letters import BulkOperation, bulk_operations, operator
-from orderwright.entrypoints.web.dashboard.forms import choice
+from orderwright.entrypoints.web.dashboard.form_parsing import choice
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
 FIRST_BATCH_SIZE, MAX_BATCH_SIZE = 10, 100

@@ -19,7 +19,7 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.values import Address
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
-from orderwright.entrypoints.web.dashboard.forms import (
+from orderwright.entrypoints.web.dashboard.form_parsing import (
     choice,
     lines,
     note,

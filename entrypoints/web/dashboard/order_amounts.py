@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from orderwright.application.queries.order_detail import OrderDetail
 from orderwright.domain.order import OrderPlaced
-from orderwright.entrypoints.web.dashboard.labels import spaced
+from orderwright.entrypoints.web.dashboard.display_text import spaced
 
 EXTERNAL_EVENTS = {
     "CapturedExternally": "Capture",

@@ -18,7 +18,7 @@ from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
 from orderwright.domain.values import by_line
-from orderwright.entrypoints.web.dashboard.forms import parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.order_amounts import payment_records, price_breakdown
 from orderwright.entrypoints.web.dashboard.order_diff import changes
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext

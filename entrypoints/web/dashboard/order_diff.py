@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 
-from orderwright.application.queries.labels import format_money
+from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.queries.order_detail import OrderDetail
-from orderwright.entrypoints.web.dashboard.labels import spaced, status
+from orderwright.entrypoints.web.dashboard.display_text import spaced, status
 
 _STATUSES = ("stage", "payment", "fulfillment", "risk", "outcome", "cancel_reason")
 _AMOUNTS = ("total", "authorized", "voided", "captured", "refunded")

@@ -6,14 +6,14 @@ from typing import Any
 from werkzeug import Response
 
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.support.time_input import parse_date, start_of_day
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
-from orderwright.entrypoints.web.dashboard.forms import field_errors, page_position, parse_id
-from orderwright.entrypoints.web.dashboard.labels import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.entrypoints.web.dashboard.display_text import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 

@@ -12,9 +12,9 @@ import orjson
 from jinja2 import Environment
 from markupsafe import Markup
 
-from orderwright.application.queries.labels import format_money
+from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.support.html_templates import html_environment
-from orderwright.entrypoints.web.dashboard import labels
+from orderwright.entrypoints.web.dashboard import display_text
 
 
 def time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = False) -> Markup:
@@ -51,9 +51,9 @@ def environment(zone: tzinfo) -> Environment:
     env = html_environment(__package__)
     env.filters |= {
         "timestamp": partial(time_element, zone),
-        "duration": labels.format_duration,
+        "duration": display_text.format_duration,
         "as_json": as_json,
         "money": format_money,
     }
-    env.globals |= {"labels": labels, "version": version, "new_form_id": lambda: uuid4().hex}
+    env.globals |= {"labels": display_text, "version": version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -8,10 +8,10 @@ from werkzeug import Request
 
 from orderwright.application.commands import claims, returns
 from orderwright.application.commands.return_settlement import SettlingCommand
-from orderwright.application.queries.labels import format_money
+from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason
-from orderwright.entrypoints.web.dashboard.forms import choice, lines, note, parse_id, parse_major_units
+from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, parse_id, parse_major_units
 from orderwright.entrypoints.web.dashboard.order_actions import ADDRESS, confirm_on_order, parse_address
 from orderwright.entrypoints.web.dashboard.request_context import RequestContext, ViewResult
 

@@ -9,7 +9,7 @@ from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.returns import ParcelProblem, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
-from orderwright.entrypoints.web.dashboard.forms import page_position, parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import page_position, parse_id
 from orderwright.entrypoints.web.dashboard.order_detail import form_lines
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 

@@ -7,21 +7,21 @@ from typing import NamedTuple
 from werkzeug.routing import BaseConverter, Map, Rule
 
 from orderwright.entrypoints.web.dashboard import (
-    admin,
-    attention,
     dead_letters,
     dlq_bulk,
+    needs_attention,
     order_actions,
     order_detail,
     order_list,
     outgoing_webhooks,
-    parcel_details,
-    pipeline,
+    parcel_weight_and_customs_form,
+    pipeline_overview,
     printing,
     reports,
     return_actions,
     return_pages,
     search,
+    settings_and_users,
     stock,
     warehouse,
 )
@@ -58,9 +58,9 @@ def _action(path: str, name: str, view: Callable[..., ViewResult], form: Callabl
 _return_action = partial(_action, form=return_pages.action_form)
 
 ROUTES = (
-    Route("/attention", "attention", LOOK, attention.index),
-    *_action("/dismiss/<key:order_id>", "dismiss", attention.dismiss, attention.item_form),
-    *_action("/settle/<key:order_id>", "settle", attention.settle, attention.item_form),
+    Route("/attention", "attention", LOOK, needs_attention.index),
+    *_action("/dismiss/<key:order_id>", "dismiss", needs_attention.dismiss, needs_attention.item_form),
+    *_action("/settle/<key:order_id>", "settle", needs_attention.settle, needs_attention.item_form),
     Route("/orders", "orders", LOOK, order_list.index),
     Route("/orders.csv", "export", LOOK, order_list.export),
     Route("/search", "search", LOOK, search.search, "POST"),
@@ -81,7 +81,10 @@ ROUTES = (
     Route("/return-label/<int:number>/<key:order_id>", "return_label", OPERATE, printing.return_label),
     Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", LOOK, warehouse.show_parcel),
     *_action(
-        "/label-details/<int:number>/<key:order_id>", "label_details", parcel_details.submit, warehouse.report_form
+        "/label-details/<int:number>/<key:order_id>",
+        "label_details",
+        parcel_weight_and_customs_form.submit,
+        warehouse.report_form,
     ),
     *_action("/shipped/<int:number>/<key:order_id>", "shipped", warehouse.shipped, warehouse.report_form),
     *_action("/ready/<int:number>/<key:order_id>", "ready", warehouse.ready, warehouse.report_form),
@@ -99,12 +102,12 @@ ROUTES = (
     *_return_action("/resolve-replacement/<key:order_id>", "resolve_replacement", return_actions.resolve_replacement),
     Route("/dead-letters", "dead_letters", LOOK, dead_letters.index),
     Route("/dead-letters", "dead_letters_bulk", ADMINISTER, dlq_bulk.process_batch, "POST", dead_letters.index),
-    Route("/dead-letter/<int:letter_id>", "dead_letter", LOOK, dead_letters.show),
-    *_action("/retry/<int:letter_id>", "retry", dead_letters.retry, dead_letters.decision_form),
-    *_action("/discard/<int:letter_id>", "discard", dead_letters.discard, dead_letters.decision_form),
-    *_action("/restore/<int:letter_id>", "restore", dead_letters.restore, dead_letters.decision_form),
-    *_action("/resolve/<int:letter_id>", "resolve", dead_letters.resolve, dead_letters.decision_form),
-    Route("/pipeline", "pipeline", LOOK, pipeline.show),
+    Route("/dead-letter/<int:dead_letter_id>", "dead_letter", LOOK, dead_letters.show),
+    *_action("/retry/<int:dead_letter_id>", "retry", dead_letters.retry, dead_letters.decision_form),
+    *_action("/discard/<int:dead_letter_id>", "discard", dead_letters.discard, dead_letters.decision_form),
+    *_action("/restore/<int:dead_letter_id>", "restore", dead_letters.restore, dead_letters.decision_form),
+    *_action("/resolve/<int:dead_letter_id>", "resolve", dead_letters.resolve, dead_letters.decision_form),
+    Route("/pipeline", "pipeline", LOOK, pipeline_overview.show),
     Route("/stock", "stock", LOOK, stock.index),
     *_action("/stock/receive", "receive", stock.receive, stock.change_form),
     *_action("/stock/adjust", "adjust", stock.adjust, stock.change_form),
@@ -112,10 +115,12 @@ ROUTES = (
     Route("/outgoing-webhooks", "outgoing_webhooks", OPERATE, outgoing_webhooks.index),
     Route("/outgoing-webhooks/resend/<int:number>", "webhook_resend", OPERATE, outgoing_webhooks.resend, "POST"),
     Route("/outgoing-webhooks/<int:number>", "webhook_enabled", ADMINISTER, outgoing_webhooks.set_enabled, "POST"),
-    Route("/settings", "settings", LOOK, admin.settings),
-    Route("/setting", "setting_form", ADMINISTER, admin.setting_form),
-    Route("/setting", "setting", ADMINISTER, admin.change_setting, "POST", admin.setting_form),
-    Route("/users", "users", ADMINISTER, admin.users_and_audit_log),
+    Route("/settings", "settings", LOOK, settings_and_users.settings),
+    Route("/setting", "setting_form", ADMINISTER, settings_and_users.setting_form),
+    Route(
+        "/setting", "setting", ADMINISTER, settings_and_users.change_setting, "POST", settings_and_users.setting_form
+    ),
+    Route("/users", "users", ADMINISTER, settings_and_users.users_and_audit_log),
 )
 BY_NAME = {route.name: route for route in ROUTES}
 PUBLIC_ROUTES = ("home", "sign_in", "sign_out", "static")

@@ -2,10 +2,10 @@
 
 from contextlib import suppress
 
-from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.forms import parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Redirect, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 

@@ -3,7 +3,7 @@
 from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.forms import number, parse_id, required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import number, parse_id, required_reason
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 PAGE_SIZE = 100

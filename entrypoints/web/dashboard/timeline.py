@@ -7,7 +7,7 @@ from typing import NamedTuple
 from orderwright.application.queries.order_detail import OrderEvent
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.jobs import Step
-from orderwright.entrypoints.web.dashboard.labels import email_description, format_duration
+from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration
 
 
 class Row(NamedTuple):

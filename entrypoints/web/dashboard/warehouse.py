@@ -12,7 +12,7 @@ from orderwright.application.queries.pick_list import PickListEntry, pick_list_e
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.steps.picking import require_parcel
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.forms import idempotency_key, lines, parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 PAGE_SIZE = 50

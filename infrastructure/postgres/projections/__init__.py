@@ -3,7 +3,7 @@
 The functions that compute rows from events are in `application.projections`. This package loads and saves those rows.
 """
 
-from orderwright.application.projections.read_models import Difference, ProjectionStatus
+from orderwright.application.projections.query_interface import Difference, ProjectionStatus
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, read_models
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, Stopped
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning, partition

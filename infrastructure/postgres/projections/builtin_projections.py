@@ -9,18 +9,18 @@ from operator import attrgetter
 from typing import Any, get_args
 
 from orderwright.application.projections import order_summary, stock_levels
-from orderwright.application.projections.batch import SqlRowStore
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.stock_levels import StockLevel, StockRows
 from orderwright.application.projections.table import Table
+from orderwright.application.projections.write_batch import SqlRowStore
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process.order_view import ORDER_CATEGORIES
 from orderwright.domain.stock import StockEvent
-from orderwright.infrastructure.postgres.projections.attention import Attention
+from orderwright.infrastructure.postgres.projections.order_problems import Attention
 from orderwright.infrastructure.postgres.projections.reporting_tables import Overview
 from orderwright.infrastructure.postgres.queries import load
 
@@ -119,7 +119,7 @@ class StockLevels(Projection):
         keys = _columns({stock_levels.stock_key(event) for event in events}, "warehouses", "skus")
         levels = [StockLevel(*row) for row in store.execute(_SQL["levels"], keys, binary=True)]
         rows = StockRows(levels={(level.warehouse, level.sku): level for level in levels})
-        backorder_keys = {key for event in events if (key := stock_levels.queue_key(event))}
+        backorder_keys = {key for event in events if (key := stock_levels.backorder_key_of(event))}
         if backorder_keys:
             arguments = _columns(backorder_keys, "warehouses", "skus", "orders")
             cursor = store.execute(_SQL["queued"], arguments, binary=True)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
 
-from orderwright.application.ports.partitions import partition_key, partition_of
+from orderwright.application.ports.partition_hashing import partition_key, partition_of
 from orderwright.application.projections.projection import Projection
 from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres.database import Connection

@@ -11,7 +11,7 @@ from typing import Any
 from psycopg.sql import SQL, Composable, Composed, Literal
 
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
-from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.queries import load
 
 COMMON_PREFIX_THRESHOLD = 20_000

@@ -7,7 +7,7 @@ stores the requested number. The processes that update the read model apply it o
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from orderwright.application.ports.partitions import MAX_PARTITIONS
+from orderwright.application.ports.partition_hashing import MAX_PARTITIONS
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier

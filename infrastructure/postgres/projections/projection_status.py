@@ -3,7 +3,7 @@
 import time
 from collections.abc import Iterable
 
-from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.projections.builtin_projections import (

@@ -12,7 +12,7 @@ from orderwright.application.projections import order_timeline
 from orderwright.application.projections.envelope import from_recorded
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.projections.read_models import (
+from orderwright.application.projections.query_interface import (
     AttentionRow,
     Decision,
     ListedOrder,

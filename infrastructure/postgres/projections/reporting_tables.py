@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from orderwright.application.projections.batch import SqlRowStore
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.table import Table
+from orderwright.application.projections.write_batch import SqlRowStore
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import StepFailed

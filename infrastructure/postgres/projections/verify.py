@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from psycopg.sql import SQL
 
 from orderwright.application.projections.projection import Projection
-from orderwright.application.projections.read_models import Difference
+from orderwright.application.projections.query_interface import Difference
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.projections import checkpoints, versions

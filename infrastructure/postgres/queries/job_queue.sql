@@ -46,8 +46,8 @@ WITH due AS (
     FROM step_runs r
     WHERE r.state = 'ready' AND r.due_at <= clock_timestamp()
       AND r.wake_at <= statement_timestamp()
-          - CASE WHEN %(mine)s::integer[] = '{}' THEN %(patience)s::interval ELSE interval '0' END
-      AND (r.wake_at <= clock_timestamp() - %(patience)s::interval
+          - CASE WHEN %(mine)s::integer[] = '{}' THEN %(min_wait)s::interval ELSE interval '0' END
+      AND (r.wake_at <= clock_timestamp() - %(min_wait)s::interval
           OR partition_of(r.order_id, %(partitions)s) = ANY (%(mine)s::integer[]))
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
     ORDER BY r.wake_at
@@ -96,7 +96,7 @@ RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes,
 -- name: has_overdue_suspects
 SELECT EXISTS (
     SELECT FROM step_runs r
-    WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() - %(patience)s::interval
+    WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() - %(min_wait)s::interval
       AND r.step = ANY (%(steps)b::text[]))
 
 -- name: restore_attempts

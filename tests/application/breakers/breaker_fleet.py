@@ -4,9 +4,9 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 
 from orderwright.application.breakers.model import Breaker, Changed, Limits, State
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.errors import OutcomeUnknown, StoreUnavailable, Unavailable
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
@@ -17,7 +17,7 @@ UNREACHABLE = Unavailable("refused")
 
 
 class Fleet:
-    """Factory for `FleetBreakers` instances with a common store and clock."""
+    """Factory for `SharedBreakers` instances with a common store and clock."""
 
     def __init__(self) -> None:
         self.seconds = 1000.0
@@ -28,8 +28,8 @@ class Fleet:
         self.excluded_periods: list[tuple[datetime, datetime]] = []
         self.store = FaultyBreakerStore(self)
 
-    def process(self, name: str = "w", limits: Limits = LIMITS) -> FleetBreakers:
-        breakers = FleetBreakers(
+    def process(self, name: str = "w", limits: Limits = LIMITS) -> SharedBreakers:
+        breakers = SharedBreakers(
             self.store,
             process=name,
             limits=limits,
@@ -85,24 +85,24 @@ class FaultyBreakerStore(MemoryBreakers):
             raise StoreUnavailable("gone")
 
 
-def run(number: int = 1) -> Run:
-    return Run(RunKey(f"o-{number}", Step.CAPTURE), 1, number)
+def run(number: int = 1) -> Job:
+    return Job(JobKey(f"o-{number}", Step.CAPTURE), 1, number)
 
 
-def calls(breakers: FleetBreakers, count: int, error: Exception | None = None, elapsed_s: float = 0.0) -> None:
+def calls(breakers: SharedBreakers, count: int, error: Exception | None = None, elapsed_s: float = 0.0) -> None:
     for number in range(count):
         breakers.admit("payment", run(number))
         breakers.report("payment", run(number), error, elapsed_s)
 
 
-def open_breaker(fleet: Fleet, breakers: FleetBreakers) -> None:
+def open_breaker(fleet: Fleet, breakers: SharedBreakers) -> None:
     for number in range(LIMITS.window_calls):
         if fleet.state() is State.CLOSED:
             breakers.report("payment", run(number), SERVER_ERROR, 0.0)
     assert fleet.state() is State.OPEN
 
 
-def half_open(fleet: Fleet, breakers: FleetBreakers, wanted: int = 10) -> int:
+def half_open(fleet: Fleet, breakers: SharedBreakers, wanted: int = 10) -> int:
     fleet.seconds += LIMITS.open_s + 0.1
     breakers.refresh()
     return breakers.grant("payment", wanted)

@@ -39,13 +39,13 @@ def after(breaker: Breaker, *inputs: tuple[float, Any]) -> Breaker:
 
 
 def granted(breaker: Breaker, wanted: int, seconds: float) -> int:
-    _, outputs = apply(breaker, RequestGrants(wanted=wanted, holder="w"), later(seconds), LIMITS)
+    _, outputs = apply(breaker, RequestGrants(count=wanted, holder="w"), later(seconds), LIMITS)
     return sum(output.count for output in outputs if isinstance(output, Granted))
 
 
 CLOSED = Breaker(dependency="payment")
 OPEN = after(CLOSED, (0, TRIP))
-HALF_OPEN = after(OPEN, (10, RequestGrants(wanted=3, holder="w")))
+HALF_OPEN = after(OPEN, (10, RequestGrants(count=3, holder="w")))
 
 
 def probed(permit: int, *, succeeded: bool) -> ProbeFinished:
@@ -53,7 +53,7 @@ def probed(permit: int, *, succeeded: bool) -> ProbeFinished:
 
 
 def recovering(normal_rate: float = 100.0) -> Breaker:
-    opened = after(CLOSED, (0, replace(TRIP, normal_rate=normal_rate)), (10, RequestGrants(wanted=3, holder="w")))
+    opened = after(CLOSED, (0, replace(TRIP, normal_rate=normal_rate)), (10, RequestGrants(count=3, holder="w")))
     return after(opened, (11, probed(1, succeeded=True)), (11, probed(2, succeeded=True)))
 
 
@@ -120,7 +120,7 @@ def test_empty_backlog_alone_does_not_start_recovery() -> None:
 
 def test_probe_result_from_earlier_phase_is_ignored() -> None:
     again = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, probed(2, succeeded=False)))
-    later_on = after(again, (60, RequestGrants(wanted=3, holder="w")), (61, probed(3, succeeded=True)))
+    later_on = after(again, (60, RequestGrants(count=3, holder="w")), (61, probed(3, succeeded=True)))
     assert (later_on.succeeded, later_on.failed) == (0, 0)
     assert len(later_on.permits) == 3
 
@@ -130,7 +130,7 @@ def test_open_timeout_grows_up_to_cap() -> None:
     for _ in range(12):
         waits.append((breaker.probe_at - breaker.since).total_seconds())
         at += 1000
-        breaker = after(breaker, (at, RequestGrants(wanted=2, holder="w")))
+        breaker = after(breaker, (at, RequestGrants(count=2, holder="w")))
         first, second = (permit.id for permit in breaker.permits)
         breaker = after(breaker, (at, probed(first, succeeded=False)), (at, probed(second, succeeded=False)))
     assert waits == sorted(waits)
@@ -141,7 +141,7 @@ def test_open_timeout_grows_up_to_cap() -> None:
 def test_recovery_rate_is_slightly_above_normal() -> None:
     breaker, total = recovering(100.0), 0
     for tick in range(1, 101):
-        breaker, outputs = apply(breaker, RequestGrants(wanted=1000, holder="w"), later(11 + tick / 10), LIMITS)
+        breaker, outputs = apply(breaker, RequestGrants(count=1000, holder="w"), later(11 + tick / 10), LIMITS)
         total += sum(output.count for output in outputs if isinstance(output, Granted))
     assert total == pytest.approx(1250, abs=2)
 
@@ -151,7 +151,7 @@ def test_tokens_are_capped_at_burst_size() -> None:
 
 
 def test_unused_tokens_are_returned() -> None:
-    used, _ = apply(recovering(100.0), RequestGrants(wanted=10, holder="w"), later(12), LIMITS)
+    used, _ = apply(recovering(100.0), RequestGrants(count=10, holder="w"), later(12), LIMITS)
     assert after(used, (12, ReturnGrants(tokens=10))).tokens == pytest.approx(used.tokens + 10)
 
 
@@ -227,7 +227,7 @@ def test_forced_open_lasts_until_cleared() -> None:
 def test_breaker_is_probed_after_override_expires() -> None:
     forced = after(CLOSED, (0, Force(to=State.OPEN, until=later(600), who="ann", why="fraud")))
     assert granted(forced, 10, 599) == 0
-    _, outputs = apply(forced, RequestGrants(wanted=10, holder="w"), later(601), LIMITS)
+    _, outputs = apply(forced, RequestGrants(count=10, holder="w"), later(601), LIMITS)
     assert [type(output) for output in outputs] == [Changed, Changed, Granted]
 
 
@@ -259,8 +259,8 @@ def test_next_probe_time() -> None:
 
 
 def test_lagging_clock_does_not_issue_tokens_twice() -> None:
-    used, _ = apply(recovering(100.0), RequestGrants(wanted=1000, holder="w"), later(20), LIMITS)
-    assert granted(after(used, (15, RequestGrants(wanted=1000, holder="v"))), 1000, 20) == 0
+    used, _ = apply(recovering(100.0), RequestGrants(count=1000, holder="w"), later(20), LIMITS)
+    assert granted(after(used, (15, RequestGrants(count=1000, holder="v"))), 1000, 20) == 0
     assert used.tokens_at > NEVER
 
 

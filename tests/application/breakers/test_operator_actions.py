@@ -7,9 +7,9 @@ import pytest
 
 from orderwright.application.breakers.model import Limits, State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
@@ -24,7 +24,7 @@ class Harness:
         self.store = MemoryBreakers(lambda: START + timedelta(seconds=self.seconds), self.waiting)
         self.excluded_periods: list[tuple[datetime, datetime]] = []
         self.control = BreakerControl(self.store, LIMITS, process="cli", exclude_outage_time=self.exclude_outage_time)
-        self.breakers = FleetBreakers(
+        self.breakers = SharedBreakers(
             self.store, process="w1", clock=lambda: self.seconds, random=lambda: 0.5, refresh_interval_s=0.0
         )
 
@@ -52,8 +52,8 @@ class Harness:
             self.breakers.report("payment", run(number), ConnectionError("refused"), 0.0)
 
 
-def run(number: int) -> Run:
-    return Run(RunKey(f"o-{number}", Step.CAPTURE), 1, number)
+def run(number: int) -> Job:
+    return Job(JobKey(f"o-{number}", Step.CAPTURE), 1, number)
 
 
 @pytest.fixture

@@ -74,7 +74,7 @@ class BreakerMachine(RuleBasedStateMachine):
     def request_grants(self, wanted: int) -> None:
         paused, forced_open = self.breaker.is_paused(self.now), self._is_forced_open()
         before = self.now - self.breaker.tokens_at
-        count = self.feed(RequestGrants(wanted=wanted, holder="w"))
+        count = self.feed(RequestGrants(count=wanted, holder="w"))
         assert count <= wanted
         assert not (count and (forced_open or (paused and self.breaker.state is not State.CLOSED)))
         if self.breaker.state is State.RECOVERING and count:
@@ -124,7 +124,7 @@ class BreakerMachine(RuleBasedStateMachine):
             return
         for _ in range(20):
             now = max(now + timedelta(days=2), breaker.hold_until, breaker.probe_at, breaker.forced_until or now)
-            breaker, outputs = apply(breaker, RequestGrants(wanted=10, holder="v"), now, LIMITS)
+            breaker, outputs = apply(breaker, RequestGrants(count=10, holder="v"), now, LIMITS)
             for permit in [permit for output in outputs if isinstance(output, Granted) for permit in output.permits]:
                 probed = ProbeFinished(permit=permit.id, succeeded=True, why="", jitter=0.0)
                 breaker, _ = apply(breaker, probed, now, LIMITS)

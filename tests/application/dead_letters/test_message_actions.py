@@ -18,8 +18,8 @@ from tests.support.shop import PostgresShop, RecordingGateway, Shop
 StoreMessage = Callable[..., int]
 
 
-def decisions(manager: DeadLetterManager, letter_id: int) -> list[tuple[str, str]]:
-    events = manager.store.read({dead_letter_stream(letter_id): 0})
+def decisions(manager: DeadLetterManager, dead_letter_id: int) -> list[tuple[str, str]]:
+    events = manager.store.read({dead_letter_stream(dead_letter_id): 0})
     return [(type(recorded.event).__name__, recorded.event.by) for recorded in events]
 
 

@@ -6,9 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from orderwright.application.doctor import snapshots, stalled_allocation
+from orderwright.application.doctor import stalled_allocation, stock_snapshots
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
@@ -26,8 +26,8 @@ def runtime(database: str) -> Iterator[Runtime]:
 @pytest.fixture
 def waiting(runtime: Runtime, database: str) -> Runtime:
     """A runtime with two orders that have waited an hour for allocation."""
-    runs = [DesiredRun(RunKey(order_id, Step.ALLOCATE, 0, 1)) for order_id in ("o1", "o2")]
-    runtime.storage.store().append([append_request({}, wanted=runs)])
+    runs = [DesiredJob(JobKey(order_id, Step.ALLOCATE, 0, 1)) for order_id in ("o1", "o2")]
+    runtime.storage.store().append([append_request({}, new_jobs=runs)])
     with psycopg.connect(database) as connection:
         connection.execute("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     return runtime
@@ -74,6 +74,6 @@ def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> N
     store = runtime.storage.store()
     state = append_stock_events(store, CUPS, TEN_RECEIVED, TEN_RECEIVED)
     store.stock.save_snapshots({CUPS: (state, 2)})
-    assert snapshots.examine(runtime.storage.store().stock).state == "ok"
+    assert stock_snapshots.examine(runtime.storage.store().stock).state == "ok"
     store.stock.save_snapshots({CUPS: (Stock(on_hand=19), 2)})
-    assert "stock-north+cup" in snapshots.examine(runtime.storage.store().stock).why
+    assert "stock-north+cup" in stock_snapshots.examine(runtime.storage.store().stock).why

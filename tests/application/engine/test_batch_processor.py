@@ -11,7 +11,7 @@ from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.domain.examples import CUPS, POT
 from tests.support.faulty_stores import BEFORE
@@ -186,7 +186,7 @@ def test_all_jobs_of_a_corrupt_order_are_released_when_one_is_fenced(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.place("o1")
-    shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.LABEL, 1))])
+    shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.LABEL, 1))])
     shop.store.sql(INSERT_UNKNOWN_EVENT, "order-o1", 2)
     worker = shop.worker(sweep=timedelta(hours=1))
     read = shop.store.read_orders

@@ -20,7 +20,7 @@ from orderwright.domain.errors import Incident, KeyExpired, OutcomeUnknown, Pois
 from orderwright.domain.order import CancellationRequested, CancelReason
 from orderwright.domain.outside import Answer
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.stock import Stock
@@ -33,8 +33,8 @@ PLACED = views.view_after(an_order(CUPS), view=empty_view("o1"))
 PLANNED = views.planned(views.authorized(placed=an_order(CUPS)), assigned(1, units(CUPS)))
 
 
-def run(step: Step, part: int = 0, ordinal: int = 1, attempts: int = 1) -> Run:
-    return Run(RunKey("o1", step, part, ordinal), attempts, epoch=7)
+def run(step: Step, part: int = 0, ordinal: int = 1, attempts: int = 1) -> Job:
+    return Job(JobKey("o1", step, part, ordinal), attempts, epoch=7)
 
 
 def retry_decider(**policy: Any) -> RetryDecider:
@@ -43,8 +43,8 @@ def retry_decider(**policy: Any) -> RetryDecider:
 
 def advance(
     view: OrderView,
-    *begin: Run,
-    answers: Sequence[tuple[Run, Answer | Exception]] = (),
+    *begin: Job,
+    answers: Sequence[tuple[Job, Answer | Exception]] = (),
     stock: dict[str, int] | None = None,
     **rules: Any,
 ) -> AdvanceResult:
@@ -54,21 +54,21 @@ def advance(
     values: dict[str, Any] = {"steps": frozenset(Step), "retry_decider": retry_decider(attempts=3), **rules}
     order = LoadedOrder.of(view, views.POLICY)
     inputs = Inputs(to_start=list(begin), responses=list(answers))
-    result = advance_order(order, inputs, context, RunnerOptions(holder=HOLDER, actor="w", **values))
+    result = advance_order(order, inputs, context, RunnerOptions(owner=HOLDER, actor="w", **values))
     check_invariants(result, order, inputs)
     return result
 
 
 def check_invariants(result: AdvanceResult, order: LoadedOrder, inputs: Inputs) -> None:
     """Assert that every required run is accounted for and that every running run has a call or is deferred."""
-    request, input_keys = result.append_request, {run.key for run in inputs.runs()}
+    request, input_keys = result.append_request, {run.key for run in inputs.jobs()}
     settled = {item.key: item.state for item in request.settled}
     assert set(settled) == input_keys
     running = {key for key, state in settled.items() if state == "running"} | request.carried
     assert running == {call.run.key for call in result.calls} | {run.key for run in result.deferred}
     assert set(result.finished) == input_keys - running
-    wanted, before = set(result.order.desired_runs), set(order.desired_runs)
-    assert {desired.key for desired in request.wanted} == wanted - before - input_keys
+    wanted, before = set(result.order.desired_jobs), set(order.desired_jobs)
+    assert {desired.key for desired in request.new_jobs} == wanted - before - input_keys
     assert set(request.dropped) == before - wanted - input_keys
     done = {key for key, state in settled.items() if state == "done"}
     assert done.isdisjoint(wanted)
@@ -221,7 +221,7 @@ def test_failed_follow_up_job_is_left_in_the_queue() -> None:
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
     context = Context(now=LATER, policy=views.POLICY, warehouses=())
     order = LoadedOrder.of(view, views.POLICY)
-    rules = RunnerOptions(steps=frozenset(Step), holder=HOLDER, actor="w", retry_decider=retry_decider())
+    rules = RunnerOptions(steps=frozenset(Step), owner=HOLDER, actor="w", retry_decider=retry_decider())
     inputs = Inputs(responses=[(run(Step.AUTHORIZE), authorization)])
     result = advance_order(order, inputs, context, rules)
     check_invariants(result, order, inputs)
@@ -264,7 +264,7 @@ def test_failed_step_rolls_back_its_stock_changes() -> None:
     context = Context(now=LATER, policy=views.POLICY, stock=book)
     scanned = outside.ParcelAccepted(scan_id="s", at=LATER)
     order = LoadedOrder.of(view, views.POLICY)
-    rules = RunnerOptions(steps=frozenset(Step), holder=HOLDER, actor="w", retry_decider=retry_decider())
+    rules = RunnerOptions(steps=frozenset(Step), owner=HOLDER, actor="w", retry_decider=retry_decider())
     result = advance_order(order, Inputs(responses=[(run(Step.HAND_OVER, 1), scanned)]), context, rules)
     assert (states(result), names(result)) == (["dead"], ["StepFailed"])
     assert book.entries() == loaded

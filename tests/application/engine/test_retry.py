@@ -22,7 +22,7 @@ from orderwright.domain.errors import (
     Unavailable,
     UnknownEvent,
 )
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from tests.domain.examples import NOON
 
@@ -34,7 +34,7 @@ def half() -> float:
 
 
 def decide(error: Exception, attempts: int = 1, random: Callable[[], float] = half) -> Retry | GiveUp:
-    run = Run(RunKey("o1", Step.RISK), attempts, 1)
+    run = Job(JobKey("o1", Step.RISK), attempts, 1)
     return RetryDecider(retries=POLICY, random=random).decide(error, run, NOON)
 
 
@@ -109,8 +109,8 @@ def decider(**rules: Any) -> RetryDecider:
     return RetryDecider(**{"retries": POLICY, "random": half, **rules})
 
 
-def make_run(attempts: int = 1, step: Step = Step.CAPTURE, *, since: datetime | None = None, crashes: int = 0) -> Run:
-    return Run(RunKey("o1", step), attempts, 1, crashes, since)
+def make_run(attempts: int = 1, step: Step = Step.CAPTURE, *, since: datetime | None = None, crashes: int = 0) -> Job:
+    return Job(JobKey("o1", step), attempts, 1, crashes, since)
 
 
 def test_policy_falls_back_from_step_to_service_to_default() -> None:

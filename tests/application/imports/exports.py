@@ -6,8 +6,8 @@ from pathlib import Path
 
 from orderwright.application.imports.mapping import parse_mapping
 from orderwright.application.imports.open_file import open_order_file
+from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.imports.preview import preview
-from orderwright.application.imports.shop_order import ImportOptions
 
 SAMPLES = Path(__file__).parent / "samples"
 

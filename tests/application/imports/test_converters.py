@@ -6,7 +6,7 @@ import pytest
 
 from orderwright import CommandRefused, Refusal
 from orderwright.application.imports.addresses import shipping_address
-from orderwright.application.imports.values import parse_amount, parse_date
+from orderwright.application.imports.value_parsers import parse_amount, parse_date
 from orderwright.imports import from_amazon, from_shopify, from_shopify_csv, from_woocommerce
 from tests.application.imports.exports import money, sample_rows, shopify_order, shopify_rows, woocommerce_order
 

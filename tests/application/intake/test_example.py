@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.entrypoints.client import order_producer
-from orderwright.entrypoints.client.transports import DatabaseTransport
+from orderwright.entrypoints.client.order_producer_transports import DatabaseTransport
 from tests.application.intake.fakes import FaultyStore, new_intake
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "submit_orders.py"

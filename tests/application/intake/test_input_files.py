@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.intake.input_files import UnreadableSourceError, number_lines, open_source
-from orderwright.application.support.json_documents import NumberedLine
+from orderwright.application.support.json_stream_splitter import NumberedLine
 
 
 def test_lines_are_numbered_and_batched() -> None:

@@ -20,10 +20,10 @@ from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.leases import LeaseLost, LeaseStore, LeaseTaken
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.connection_settings import access
+from orderwright.infrastructure.etcd.connection_settings import build_config
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres.database import Connection, connect
-from orderwright.infrastructure.postgres.fencing_tokens import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 
 NAME = "the counter"
@@ -69,7 +69,7 @@ def hold(leases: LeaseManager, connection: Connection, stop: threading.Event) ->
 def table(dsn: str, url: str, prefix: str) -> LeaseStore:
     if not url:
         return PostgresLeases(dsn)
-    return EtcdLeases(Etcd(access(url, prefix=prefix)), Fences(dsn))
+    return EtcdLeases(Etcd(build_config(url, prefix=prefix)), FencingTokens(dsn))
 
 
 def work(dsn: str, leases: LeaseManager, stop: threading.Event) -> None:

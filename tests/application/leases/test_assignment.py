@@ -36,7 +36,7 @@ class Fleet:
         owned = self.members[member]
         move = plan_rebalance(
             names=self.names,
-            mine=owned,
+            held=owned,
             free=[name for name in self.names if name not in taken],
             rank=sorted(self.members).index(member),
             members=len(self.members),

@@ -20,7 +20,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.application.ports.store import LeaseOwner as DomainHolder
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -161,9 +161,9 @@ def test_worker_suspended_past_lease_expiry_cannot_complete_job(database: str) -
                 worker.kill()
 
 
-def claim_when_due(store: PostgresStore, holder: DomainHolder) -> Sequence[Run]:
+def claim_when_due(store: PostgresStore, holder: DomainHolder) -> Sequence[Job]:
     """Claim an orphaned run, which becomes due after a short delay."""
-    runs: list[Run] = []
+    runs: list[Job] = []
 
     def claimed() -> bool:
         runs.extend(store.claim(["o1"], list(Step), holder))

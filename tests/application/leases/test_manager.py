@@ -313,4 +313,4 @@ def test_scheduling_code_does_not_read_wall_clock() -> None:
     ]
     assert len(sources) > 100
     # This module reads the wall clock once, to align the latency probes of all workers. No deadline depends on it.
-    assert readers == [ROOT / "workers/step_worker/concurrency_control.py"]
+    assert readers == [ROOT / "workers/step_worker/call_pool_sizing.py"]

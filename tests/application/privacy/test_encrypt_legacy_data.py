@@ -107,7 +107,11 @@ def test_legacy_dead_letters_and_their_notes_are_encrypted(database: str, store:
     record_id = plain.add(message(b"Ada Private", headers={"x": "Ada Private"}))
     with plain.transaction() as decision:
         decision.resolve(
-            [Resolution(letter_id=record_id, state=DeadLetterState.DISCARDED, by="eve", reason="Ada Private called")]
+            [
+                Resolution(
+                    dead_letter_id=record_id, state=DeadLetterState.DISCARDED, by="eve", reason="Ada Private called"
+                )
+            ]
         )
     encrypt(database, store)
     [record] = make_dead_letter_store(store).get([record_id])

@@ -19,7 +19,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import CancelReason, HoldReason, OrderPlaced, ShippingPolicy
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process import OrderView, Policy, steps
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import Money, OrderLine
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -135,8 +135,8 @@ class HistoryGenerator:
         self._run(desired.key)
         return True
 
-    def _run(self, key: RunKey) -> None:
-        run = Run(key=key, attempts=1, epoch=1)
+    def _run(self, key: JobKey) -> None:
+        run = Job(key=key, attempts=1, epoch=1)
         needed = steps.stock_to_begin(self.views[key.order_id], key, WAREHOUSES)
         result = steps.begin(self.views[key.order_id], run, self._context(needed))
         self._apply(result)

@@ -7,7 +7,7 @@ from typing import Any
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.queries.order_status import describe_status
-from orderwright.domain.process.jobs import RunKey, RunRow, Step
+from orderwright.domain.process.jobs import JobKey, JobRow, Step
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 OPEN = BreakerView(
@@ -36,10 +36,10 @@ class FakeOrder:
     parcel_details: list[dict[str, Any]] = field(default_factory=list)
 
 
-LABEL = RunRow(RunKey("o1", Step.LABEL, 1), "ready", 0, NOW, NOW, None, None, None)
+LABEL = JobRow(JobKey("o1", Step.LABEL, 1), "ready", 0, NOW, NOW, None, None, None)
 
 
-def status_of(*runs: RunRow, order: FakeOrder | None = None, breaker: BreakerView = OPEN) -> tuple[str, str]:
+def status_of(*runs: JobRow, order: FakeOrder | None = None, breaker: BreakerView = OPEN) -> tuple[str, str]:
     status = describe_status(order or FakeOrder(), runs, {breaker.dependency: breaker}, now=NOW)
     return status.tone, status.message
 

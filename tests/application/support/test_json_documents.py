@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.support import json_documents
-from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.support import json_stream_splitter
+from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
 
 ORDERS = [
     {"order_id": "A", "note": 'brackets: ]}{[ and a quote " and \\', "lines": [{"sku": "x"}, {"sku": "y"}]},
@@ -85,7 +85,7 @@ def test_arbitrary_input_terminates_without_losing_content(parts: list[bytes], s
 
 
 def test_line_length_limit_applies_per_array_element(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(json_documents, "MAX_LINE_BYTES", 5_000)
+    monkeypatch.setattr(json_stream_splitter, "MAX_LINE_BYTES", 5_000)
     data = b"[" + b",".join([b'{"order_id": "A"}'] * 1_000) + b"]"
     assert len(split(chunks(data, 64), limit=100)) == 1_000
     with pytest.raises(EndlessLineError, match="line 2 does not end"):

@@ -11,7 +11,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, steps
 from orderwright.domain.process.capture_amounts import outstanding_value
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units, waiting
 from tests.domain.views import NEXT_WEEK, authorized, captured, handed_over, labelled, planned, scheduled, view_after
 
@@ -28,7 +28,7 @@ def voided(amount: int) -> payments.Voided:
 
 
 def begin(view: OrderView, step: Step, now: datetime, part: int = 0, ordinal: int = 1) -> steps.StepResult:
-    return steps.begin(view, Run(RunKey("o1", step, part, ordinal), 1, 1), steps.Context(now=now))
+    return steps.begin(view, Job(JobKey("o1", step, part, ordinal), 1, 1), steps.Context(now=now))
 
 
 def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
@@ -55,7 +55,7 @@ def test_expiring_authorization_is_replaced_before_handover() -> None:
     again = begin(view, Step.AUTHORIZE, TOO_LATE, 0, 2)
     assert again.request == outside.AuthorizePayment(key="o1:auth:2", order_id="o1", amount=eur(4499), token="tok")
     response = outside.PaymentAuthorized(reference="r2", amount=eur(4499), expires_at=TOO_LATE + timedelta(days=7))
-    run = Run(RunKey("o1", Step.AUTHORIZE, 0, 2), 1, 1)
+    run = Job(JobKey("o1", Step.AUTHORIZE, 0, 2), 1, 1)
     view = apply_result(view, again)
     view = apply_result(view, steps.conclude(view, run, response, steps.Context(now=TOO_LATE)))
     assert scheduled(view) == {(Step.HAND_OVER, 1, 1)}
@@ -91,7 +91,7 @@ def test_hold_note_for_a_rejected_capture_mentions_expiry(hours: int, *, has_not
     now = NEXT_WEEK + timedelta(hours=hours)
     view = apply_result(handed_over(ONE_PARCEL), begin(handed_over(ONE_PARCEL), Step.CAPTURE, now, 1))
     refusal = outside.Refused(code="authorization_expired")
-    result = steps.conclude(view, Run(RunKey("o1", Step.CAPTURE, 1, 1), 1, 1), refusal, steps.Context(now=now))
+    result = steps.conclude(view, Job(JobKey("o1", Step.CAPTURE, 1, 1), 1, 1), refusal, steps.Context(now=now))
     [note] = [event.note for _, events in result.changes for event in events if isinstance(event, orders.HoldPlaced)]
     assert ("the authorization expired at" in note) == has_note
 

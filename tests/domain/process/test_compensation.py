@@ -11,7 +11,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import awaited, failures, stock_stream
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from tests.domain.fake_services import FakeServices
 from tests.domain.process.test_whole_order import new_order
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline
@@ -68,10 +68,10 @@ class Shop:
         while self.key() is None:
             self.begin(self.pipeline.all_due()[0])
 
-    def key(self) -> RunKey | None:
+    def key(self) -> JobKey | None:
         return next((key for key in self.pipeline.all_due() if key.step is self.step), None)
 
-    def begin(self, key: RunKey) -> None:
+    def begin(self, key: JobKey) -> None:
         self.pipeline.begin(key)
         if key in self.pipeline.calls:
             self.pipeline.conclude(key)
@@ -91,7 +91,7 @@ def check_balance(shop: Shop) -> None:
     services, view = shop.services, shop.pipeline.views["o1"]
     responses = list(services.by_key.values())
     assert view.order.closed
-    assert not shop.pipeline.desired_runs("o1")
+    assert not shop.pipeline.desired_jobs("o1")
     for authorization in (response for response in responses if isinstance(response, outside.PaymentAuthorized)):
         uncaptured = authorization.amount.amount - services.captured.get(authorization.reference, 0)
         refused = outside.VoidPayment in services.refusing
@@ -124,21 +124,21 @@ def test_cancellation_between_steps_is_fully_compensated(stage: str, *, dead: bo
     assert shop.pipeline.views["o1"].order.closed == "cancelled"
 
 
-def response_received(shop: Shop, key: RunKey) -> None:
+def response_received(shop: Shop, key: JobKey) -> None:
     shop.pipeline.conclude(key)
 
 
-def response_lost(shop: Shop, key: RunKey) -> None:
+def response_lost(shop: Shop, key: JobKey) -> None:
     """Let the service process the request, and lose the response."""
     shop.pipeline.conclude(key, lost=True)
 
 
-def worker_killed(shop: Shop, key: RunKey) -> None:
+def worker_killed(shop: Shop, key: JobKey) -> None:
     """Kill the worker before it sends the request."""
     shop.pipeline.calls.pop(key)
 
 
-CALL_OUTCOMES: list[Callable[[Shop, RunKey], None]] = [response_received, response_lost, worker_killed]
+CALL_OUTCOMES: list[Callable[[Shop, JobKey], None]] = [response_received, response_lost, worker_killed]
 
 
 @pytest.mark.parametrize("stage", DURING_STEP)
@@ -146,7 +146,7 @@ CALL_OUTCOMES: list[Callable[[Shop, RunKey], None]] = [response_received, respon
 @pytest.mark.parametrize("says", ["yes", "no", "never"])
 @pytest.mark.parametrize("when", ["before the cancellation", "after it"])
 def test_cancellation_during_a_call_is_fully_compensated(
-    stage: str, arrives: Callable[[Shop, RunKey], None], says: str, when: str
+    stage: str, arrives: Callable[[Shop, JobKey], None], says: str, when: str
 ) -> None:
     shop = Shop(DURING_STEP[stage])
     key = shop.key()

@@ -11,7 +11,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy, stock_stream
-from orderwright.domain.process.jobs import RunKey, Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.steps import unpaid_parcels
 from orderwright.domain.values import Money, Units
 from tests.domain.examples import CUPS, POT, an_order, example_personal_data
@@ -99,7 +99,7 @@ def test_cancellation_email_is_unchanged_on_retry() -> None:
     shop.change_address("o1", "IT")
     request = orders.RequestCancellation(reason=orders.CancelReason.STAFF, note="", by="ann", at=shop.now)
     shop.command("o1", request)
-    shop.begin(RunKey("o1", Step.CANCEL, 0, 3))
+    shop.begin(JobKey("o1", Step.CANCEL, 0, 3))
     shop.begin(key)
     assert shop.calls[key].request == first
 

@@ -17,14 +17,14 @@ from orderwright.domain.process import (
     failures,
     is_stuck,
 )
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.domain.views import (
     APPROVED,
     POLICY,
     authorized,
     captured,
-    desired_runs,
+    desired_jobs,
     handed_over,
     labelled,
     parcel,
@@ -37,7 +37,7 @@ HELD = orders.HoldPlaced(reason=HoldReason.OTHER, note="", by="ann", at=NOON, un
 CANCELLATION = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
 ONE_AND_A_BACKORDER = planned(authorized(), assigned(1, units(CUPS)), backorders=(waiting(units(POT)),))
-LABEL = RunKey("o1", Step.LABEL, 1, 1)
+LABEL = JobKey("o1", Step.LABEL, 1, 1)
 LABEL_STARTED = fulfillments.LabelStarted(key="o1+1:label:1", ordinal=1, at=NOON)
 CAPTURE_STARTED = payments.CaptureStarted(
     key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=NOON
@@ -48,7 +48,7 @@ def failed(view: OrderView, step: Step, part: int = 0, ordinal: int = 1) -> Orde
     return view_after(StepFailed(step=step, part=part, ordinal=ordinal, attempts=8, reason="no", at=NOON), view=view)
 
 
-def with_decision(view: OrderView, kind: type[StepRetried | StepDiscarded | StepRestored], key: RunKey) -> OrderView:
+def with_decision(view: OrderView, kind: type[StepRetried | StepDiscarded | StepRestored], key: JobKey) -> OrderView:
     return view_after(kind(step=key.step, part=key.part, ordinal=key.ordinal, by="ann", note="", at=NOON), view=view)
 
 
@@ -76,7 +76,7 @@ def test_pending_calls_continue_despite_a_dead_letter() -> None:
 
 def test_retry_unblocks_the_order() -> None:
     view = with_decision(failed(TWO_PARCELS, Step.LABEL, 1), StepRetried, LABEL)
-    assert desired_runs(view) == desired_runs(TWO_PARCELS)
+    assert desired_jobs(view) == desired_jobs(TWO_PARCELS)
 
 
 def test_late_response_to_a_dead_lettered_job_unblocks_the_order() -> None:
@@ -92,7 +92,7 @@ def test_failed_email_does_not_block_the_order() -> None:
 
 def test_dead_lettered_job_stays_scheduled_during_a_hold() -> None:
     view = view_after(HELD, view=failed(TWO_PARCELS, Step.LABEL, 1))
-    assert desired_runs(view) == {DesiredRun(LABEL), DesiredRun(RunKey("o1", Step.EXPIRE, 0, 1), LATER)}
+    assert desired_jobs(view) == {DesiredJob(LABEL), DesiredJob(JobKey("o1", Step.EXPIRE, 0, 1), LATER)}
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_blocked_order_without_a_pending_call_can_be_cancelled(view: OrderView, 
 
 def test_cancellation_waits_for_a_dead_lettered_pending_call() -> None:
     view = view_after(CANCELLATION, view=failed(parcel(TWO_PARCELS, 1, LABEL_STARTED), Step.LABEL, 1))
-    assert desired_runs(view) == {DesiredRun(LABEL)}
+    assert desired_jobs(view) == {DesiredJob(LABEL)}
     assert awaited(view) == ("o1+1:label:1",)
     refused = fulfillments.LabelFailed(key="o1+1:label:1", code="no", at=LATER)
     ended = parcel(view, 1, refused)
@@ -138,7 +138,7 @@ def test_discarded_job_leaves_the_order_stuck() -> None:
     view = failed(TWO_PARCELS, Step.LABEL, 1)
     assert not is_stuck(view, POLICY)
     view = with_decision(view, StepDiscarded, LABEL)
-    assert desired_runs(view) == {DesiredRun(LABEL)}
+    assert desired_jobs(view) == {DesiredJob(LABEL)}
     assert is_stuck(view, POLICY)
     assert not is_stuck(view_after(CANCELLATION, view=view), POLICY)
     assert not is_stuck(with_decision(view, StepRestored, LABEL), POLICY)
@@ -146,12 +146,12 @@ def test_discarded_job_leaves_the_order_stuck() -> None:
 
 def test_retry_clears_the_discarded_state() -> None:
     view = with_decision(with_decision(failed(TWO_PARCELS, Step.LABEL, 1), StepDiscarded, LABEL), StepRetried, LABEL)
-    assert desired_runs(view) == desired_runs(TWO_PARCELS)
+    assert desired_jobs(view) == desired_jobs(TWO_PARCELS)
     assert not is_stuck(failed(view, Step.LABEL, 1), POLICY)
 
 
 def test_failures_lists_only_currently_blocking_jobs() -> None:
     view = failed(TWO_PARCELS, Step.LABEL, 1)
-    assert failures(view, POLICY) == {DesiredRun(LABEL)}
+    assert failures(view, POLICY) == {DesiredJob(LABEL)}
     assert not failures(view_after(CANCELLATION, view=view), POLICY)
     assert not failures(captured(handed_over(view), 1499), POLICY)

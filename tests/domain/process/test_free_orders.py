@@ -3,7 +3,7 @@
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.process import extend, react, steps
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.values import OrderLine
 from tests.domain.examples import NOON, an_order, assigned, units
 from tests.domain.views import APPROVED, POLICY, authorized, parcel, planned, view_after
@@ -13,7 +13,7 @@ GIFT = OrderLine(number=1, sku="gift", quantity=1, amount=0)
 
 def test_free_order_is_authorized_without_a_gateway_call() -> None:
     view = view_after(an_order(GIFT, shipping=0), APPROVED)
-    result = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
+    result = steps.begin(view, Job(JobKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
     assert result.request is None
     assert [type(event).__name__ for _, events in result.changes for event in events] == [
         "AuthorizationStarted",
@@ -25,7 +25,7 @@ def test_free_parcel_is_captured_without_a_gateway_call() -> None:
     view = planned(authorized(placed=an_order(GIFT, shipping=0)), assigned(1, units(GIFT)))
     accepted = fulfillments.HandedOver(key="k", scan_id="s", at=NOON)
     view = parcel(view, 1, accepted)
-    result = steps.begin(view, Run(RunKey("o1", Step.CAPTURE, 1), 1, 1), steps.Context(now=NOON))
+    result = steps.begin(view, Job(JobKey("o1", Step.CAPTURE, 1), 1, 1), steps.Context(now=NOON))
     assert result.request is None
     assert [type(event).__name__ for _, events in result.changes for event in events] == ["CaptureStarted", "Captured"]
     for stream, events in result.changes:
@@ -35,5 +35,5 @@ def test_free_parcel_is_captured_without_a_gateway_call() -> None:
 
 def test_paid_order_calls_the_gateway() -> None:
     view = view_after(an_order(), APPROVED)
-    result = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
+    result = steps.begin(view, Job(JobKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
     assert isinstance(result.request, outside.AuthorizePayment)

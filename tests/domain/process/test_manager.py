@@ -8,14 +8,14 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, StepSucceeded, Template, extend, is_stuck
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.domain.views import (
     APPROVED,
     POLICY,
     authorized,
     captured,
-    desired_runs,
+    desired_jobs,
     handed_over,
     labelled,
     parcel,
@@ -72,12 +72,12 @@ def test_authorized_order_schedules_allocation() -> None:
 def test_a_backorder_is_planned_again_later() -> None:
     view = planned(authorized(), backorders=(waiting(units(CUPS)), waiting(units(POT))))
     due = NOON + POLICY.backorder_recheck
-    assert desired_runs(view) == {DesiredRun(RunKey("o1", Step.ALLOCATE, 0, 2), due)}
+    assert desired_jobs(view) == {DesiredJob(JobKey("o1", Step.ALLOCATE, 0, 2), due)}
 
 
 def test_a_backorder_is_planned_again_at_once_when_a_hold_ends() -> None:
     view = planned(authorized(), backorders=(waiting(units(CUPS)), waiting(units(POT))))
-    assert desired_runs(view_after(HELD, RELEASED, view=view)) == {DesiredRun(RunKey("o1", Step.ALLOCATE, 0, 2), None)}
+    assert desired_jobs(view_after(HELD, RELEASED, view=view)) == {DesiredJob(JobKey("o1", Step.ALLOCATE, 0, 2), None)}
 
 
 @pytest.mark.parametrize("view", [view_after(an_order()), view_after(an_order(), APPROVED), authorized(), ONE_PARCEL])
@@ -87,7 +87,7 @@ def test_a_hold_stops_everything_before_the_hand_over(view: OrderView) -> None:
 
 def test_hold_with_a_deadline_schedules_a_timer() -> None:
     view = view_after(an_order(), replace(HELD, until=LATER))
-    assert desired_runs(view) == {DesiredRun(RunKey("o1", Step.EXPIRE, 0, 1), LATER)}
+    assert desired_jobs(view) == {DesiredJob(JobKey("o1", Step.EXPIRE, 0, 1), LATER)}
 
 
 def test_a_hold_stops_nothing_after_the_hand_over() -> None:

@@ -46,7 +46,7 @@ def run_until_picking(shop: Pipeline) -> Pipeline:
 
 
 def scheduled_steps(shop: Pipeline) -> set[Step]:
-    return {desired.key.step for desired in shop.desired_runs("o1")}
+    return {desired.key.step for desired in shop.desired_jobs("o1")}
 
 
 def event_types(shop: Pipeline) -> list[str]:

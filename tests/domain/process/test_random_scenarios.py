@@ -202,10 +202,10 @@ def test_cancelled_orders_are_compensated_or_dead_lettered_after_many_failures(s
     for order_id, view in shop.views.items():
         blocking = failures(view, shop.policy)
         refund_failed = any(
-            desired.key in shop.dead and desired.key.step is Step.REFUND for desired in shop.desired_runs(order_id)
+            desired.key in shop.dead and desired.key.step is Step.REFUND for desired in shop.desired_jobs(order_id)
         )
         assert view.order.closed or view.order.holds or blocking or refund_failed, (
-            f"{order_id} is neither closed, held nor dead-lettered: {shop.desired_runs(order_id)}"
+            f"{order_id} is neither closed, held nor dead-lettered: {shop.desired_jobs(order_id)}"
         )
         assert {desired.key for desired in blocking} <= shop.dead
         waits = view.order.cancelling and not any(

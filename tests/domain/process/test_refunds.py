@@ -11,7 +11,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, Template, steps
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps import refunds
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.domain.process.test_corrections import make_shop, place
@@ -21,7 +21,7 @@ PAID = captured(handed_over(planned(authorized(), assigned(1, units(CUPS), units
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
 BOTH_PAID = captured(handed_over(captured(handed_over(TWO_PARCELS), 1499), 2), 3000, 2)
 REFUND_DETAILS = {"reason": "goodwill", "by": "ann", "note": "", "now": NOON}
-REFUND = RunKey("o1", Step.REFUND, 1, 1)
+REFUND = JobKey("o1", Step.REFUND, 1, 1)
 
 
 def with_refund(view: OrderView = PAID, **options: Any) -> OrderView:
@@ -36,17 +36,17 @@ def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
     return view_after(*[event for _, events in result.changes for event in events], view=view)
 
 
-def begin(view: OrderView, key: RunKey = REFUND) -> tuple[OrderView, steps.StepResult]:
-    result = steps.begin(view, Run(key, 1, 1), steps.Context(now=NOON))
+def begin(view: OrderView, key: JobKey = REFUND) -> tuple[OrderView, steps.StepResult]:
+    result = steps.begin(view, Job(key, 1, 1), steps.Context(now=NOON))
     return apply_result(view, result), result
 
 
-def respond(view: OrderView, response: outside.Answer, key: RunKey = REFUND) -> tuple[OrderView, steps.StepResult]:
-    result = steps.conclude(view, Run(key, 1, 1), response, steps.Context(now=LATER))
+def respond(view: OrderView, response: outside.Answer, key: JobKey = REFUND) -> tuple[OrderView, steps.StepResult]:
+    result = steps.conclude(view, Job(key, 1, 1), response, steps.Context(now=LATER))
     return apply_result(view, result), result
 
 
-def dead_lettered(view: OrderView, key: RunKey = REFUND) -> OrderView:
+def dead_lettered(view: OrderView, key: JobKey = REFUND) -> OrderView:
     failed = StepFailed(step=key.step, part=key.part, ordinal=key.ordinal, attempts=1, reason="no", at=NOON)
     return view_after(failed, view=view)
 
@@ -111,7 +111,7 @@ def test_uncaptured_payment_cannot_be_refunded() -> None:
 def test_refund_spanning_two_captures_is_paid_sequentially() -> None:
     view = with_refund(BOTH_PAID, amount=3500)
     assert amounts(view) == {"o1+2": 3000, "o1+1": 500}
-    first, second = RunKey("o1", Step.REFUND, 2, 1), RunKey("o1", Step.REFUND, 1, 2)
+    first, second = JobKey("o1", Step.REFUND, 2, 1), JobKey("o1", Step.REFUND, 1, 2)
     assert (Step.REFUND, 2, 1) in scheduled(view)
     assert (Step.REFUND, 1, 2) not in scheduled(view)
     view, result = begin(view, first)
@@ -186,7 +186,7 @@ def test_refund_resolved_as_not_done_restarts_as_a_new_job() -> None:
     )
     view = apply_result(dead_lettered(view), result)
     assert (Step.REFUND, 1, 2) in scheduled(view)
-    assert begin(view, RunKey("o1", Step.REFUND, 1, 2))[1].request.key == "o1+1:refund:2:1"
+    assert begin(view, JobKey("o1", Step.REFUND, 1, 2))[1].request.key == "o1+1:refund:2:1"
 
 
 def test_pending_refund_is_polled() -> None:
@@ -194,17 +194,17 @@ def test_pending_refund_is_polled() -> None:
     later, result = respond(view, outside.Pending(reference="b1", after=LATER - NOON))
     assert later == view
     assert result.again_after == LATER - NOON
-    assert steps.begin(later, Run(REFUND, 2, 2), steps.Context(now=LATER)).inquire
+    assert steps.begin(later, Job(REFUND, 2, 2), steps.Context(now=LATER)).inquire
 
 
 def test_authorization_can_be_resolved_as_already_captured() -> None:
     start = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON)
     view = view_after(an_order(), APPROVED, start)
-    authorize = RunKey("o1", Step.AUTHORIZE)
+    authorize = JobKey("o1", Step.AUTHORIZE)
     result = steps.resolve_manually(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
     assert apply_result(view, result).payment.taken == "ch_1"
     with pytest.raises(CommandRefused, match="only an authorization"):
-        steps.resolve_manually(view, RunKey("o1", Step.CAPTURE, 1), True, "ch_1", steps.Context(now=NOON), taken=True)
+        steps.resolve_manually(view, JobKey("o1", Step.CAPTURE, 1), True, "ch_1", steps.Context(now=NOON), taken=True)
 
 
 def test_prepayment_covers_shipped_parcels_and_the_rest_is_refunded() -> None:

@@ -13,7 +13,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, Template, steps
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.domain.views import APPROVED, authorized, captured, handed_over, labelled, planned, scheduled, view_after
@@ -26,8 +26,8 @@ ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 TO_AUTHORIZE = view_after(an_order(), APPROVED)
 
 
-def run(step: Step, part: int = 0, ordinal: int = 1) -> Run:
-    return Run(RunKey("o1", step, part, ordinal), attempts=1, epoch=1)
+def run(step: Step, part: int = 0, ordinal: int = 1) -> Job:
+    return Job(JobKey("o1", step, part, ordinal), attempts=1, epoch=1)
 
 
 def with_stock(cups: stocks.Stock | None = None, pots: stocks.Stock | None = None) -> steps.Context:
@@ -98,7 +98,7 @@ def test_decline_during_cancellation_leaves_the_order_unchanged() -> None:
     ],
 )
 def test_duplicate_rejection_does_not_restore_a_released_hold(
-    view: OrderView, work: Run, refusal: outside.Answer
+    view: OrderView, work: Job, refusal: outside.Answer
 ) -> None:
     view = apply_result(view, steps.begin(view, work, with_stock()))
     view = apply_result(view, steps.conclude(view, work, refusal, with_stock()))
@@ -145,7 +145,7 @@ def test_allocation_sees_earlier_allocations_in_the_batch() -> None:
     context = with_stock(cups=stocks.Stock(on_hand=3), pots=stocks.Stock(on_hand=1))
     steps.begin(authorized(), run(Step.ALLOCATE), context)
     other = replace(authorized(), order_id="o2")
-    result = steps.begin(other, Run(RunKey("o2", Step.ALLOCATE), 1, 1), context)
+    result = steps.begin(other, Job(JobKey("o2", Step.ALLOCATE), 1, 1), context)
     assert events_of(result)[CUPS_NORTH] == ["StockBackordered"]
 
 
@@ -187,7 +187,7 @@ def test_backorder_timeout_starts_when_the_backorder_is_created() -> None:
 def test_backorder_at_a_removed_warehouse_is_withdrawn() -> None:
     view = planned(authorized(), backorders=(waiting(units(CUPS), "gone"), waiting(units(POT))))
     removed_stream = processes.stock_stream("gone", "cup")
-    assert removed_stream in steps.stock_to_begin(view, RunKey("o1", Step.ALLOCATE, 0, 2), [NORTH])
+    assert removed_stream in steps.stock_to_begin(view, JobKey("o1", Step.ALLOCATE, 0, 2), [NORTH])
     queued = stocks.Stock(backordered=3, backorders={"o1": 3})
     book = steps.StockBook(
         {CUPS_NORTH: (stocks.Stock(), 0), POT_NORTH: (stocks.Stock(), 0), removed_stream: (queued, 1)}
@@ -241,7 +241,7 @@ def test_cancellation_releases_parcels_stock_and_backorders_in_one_append() -> N
 
 def test_cancellation_does_not_lock_stock_of_shipped_parcels() -> None:
     view = handed_over(planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT))))
-    assert steps.stock_to_begin(view, RunKey("o1", Step.CANCEL, 0, 2), [NORTH]) == {POT_NORTH}
+    assert steps.stock_to_begin(view, JobKey("o1", Step.CANCEL, 0, 2), [NORTH]) == {POT_NORTH}
 
 
 def held(reason: HoldReason, view: OrderView) -> OrderView:

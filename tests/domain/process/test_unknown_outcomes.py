@@ -13,7 +13,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, Policy, steps
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.domain.views import APPROVED, authorized, handed_over, labelled, parcel, planned, scheduled, view_after
 
@@ -56,11 +56,11 @@ def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
     return view
 
 
-def start_operation(step: Step) -> tuple[OrderView, RunKey, steps.StepResult]:
+def start_operation(step: Step) -> tuple[OrderView, JobKey, steps.StepResult]:
     """Start the step at `LATER` and return the new view, the run key and the step result."""
     view, part = CASES[step]
-    key = RunKey("o1", step, part)
-    result = steps.begin(view, Run(key, 1, 1), context())
+    key = JobKey("o1", step, part)
+    result = steps.begin(view, Job(key, 1, 1), context())
     return apply_result(view, result), key, result
 
 
@@ -68,7 +68,7 @@ def start_operation(step: Step) -> tuple[OrderView, RunKey, steps.StepResult]:
 def test_retry_uses_the_recorded_idempotency_key(step: Step) -> None:
     """The key must survive a release that changes the key format."""
     view, part = CASES[step]
-    run = Run(RunKey("o1", step, part), 2, 1)
+    run = Job(JobKey("o1", step, part), 2, 1)
     ((stream, (started,)),) = steps.begin(view, run, context()).changes
     view = processes.extend(view, stream, [replace(started, key="as-it-was-called")])
     retry = steps.begin(view, run, context())
@@ -80,7 +80,7 @@ def test_retry_uses_the_recorded_idempotency_key(step: Step) -> None:
 def test_request_is_resent_only_within_the_key_window(step: Step, hours: float, left: float | None) -> None:
     view, key, first = start_operation(step)
     assert (first.inquire, first.may_resend) == (False, True)
-    retry = steps.begin(view, Run(key, 2, 2), context(LATER + timedelta(hours=hours)))
+    retry = steps.begin(view, Job(key, 2, 2), context(LATER + timedelta(hours=hours)))
     within = None if left is None else timedelta(hours=left)
     assert retry == steps.StepResult(
         request=first.request, inquire=True, may_resend=left is not None, resend_within=within
@@ -101,7 +101,7 @@ def test_resolving_as_not_done_retries_with_a_new_key(step: Step) -> None:
     resolved = apply_result(view, steps.resolve_manually(view, key, False, "", context()))
     assert (key.step, key.part, 2) in scheduled(resolved)
     assert (key.step, key.part, 1) not in scheduled(resolved)
-    retry = steps.begin(resolved, Run(key._replace(ordinal=2), 1, 1), context())
+    retry = steps.begin(resolved, Job(key._replace(ordinal=2), 1, 1), context())
     assert retry.changes
     assert not retry.inquire
     assert retry.request
@@ -124,7 +124,7 @@ def test_resolving_as_not_done_unblocks_cancellation(step: Step) -> None:
 def test_only_a_pending_call_can_be_resolved(step: Step, *, happened: bool) -> None:
     view, part = CASES[step]
     with pytest.raises(CommandRefused, match="no pending external call"):
-        steps.resolve_manually(view, RunKey("o1", step, part), happened, "ref-1", context())
+        steps.resolve_manually(view, JobKey("o1", step, part), happened, "ref-1", context())
     view, key, _ = start_operation(step)
     for other in (key._replace(ordinal=7), key._replace(part=key.part + 1)):
         with pytest.raises(CommandRefused, match="no pending external call"):
@@ -139,7 +139,7 @@ def test_resolving_as_succeeded_requires_a_reference(step: Step) -> None:
 
 
 def test_resolving_a_parcel_as_undelivered_requires_a_reason() -> None:
-    view, key = handed_over(ONE_PARCEL), RunKey("o1", Step.DELIVER, 1)
+    view, key = handed_over(ONE_PARCEL), JobKey("o1", Step.DELIVER, 1)
     assert apply_result(view, steps.resolve_manually(view, key, True, "", context())).fulfillments[1].delivered
     with pytest.raises(CommandRefused, match="in transit"):
         steps.resolve_manually(view, key, False, "", context())
@@ -149,9 +149,9 @@ def test_key_window_restarts_with_each_new_key() -> None:
     view, key, _ = start_operation(Step.LABEL)
     resolved = apply_result(view, steps.resolve_manually(view, key, False, "", context(LATER + timedelta(hours=20))))
     retry = apply_result(
-        resolved, steps.begin(resolved, Run(key._replace(ordinal=2), 1, 1), context(LATER + timedelta(hours=21)))
+        resolved, steps.begin(resolved, Job(key._replace(ordinal=2), 1, 1), context(LATER + timedelta(hours=21)))
     )
-    result = steps.begin(retry, Run(key._replace(ordinal=2), 2, 2), context(LATER + timedelta(hours=22)))
+    result = steps.begin(retry, Job(key._replace(ordinal=2), 2, 2), context(LATER + timedelta(hours=22)))
     assert result.may_resend
 
 

@@ -242,8 +242,8 @@ def _settle(pipeline: Pipeline) -> None:
 def check_final_state(pipeline: Pipeline, order_id: str) -> None:
     """Check that the order is closed with no remaining runs, authorization, stock allocation or unused label."""
     view = pipeline.views[order_id]
-    assert view.order.closed, f"{order_id} did not close; scheduled: {pipeline.desired_runs(order_id)}"
-    assert not pipeline.desired_runs(order_id)
+    assert view.order.closed, f"{order_id} did not close; scheduled: {pipeline.desired_jobs(order_id)}"
+    assert not pipeline.desired_jobs(order_id)
     assert view.payment.remainder() == 0 or view.payment.void_failed
     for number, parcel in view.fulfillments.items():
         assert parcel.open is None

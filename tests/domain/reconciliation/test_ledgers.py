@@ -31,10 +31,10 @@ ENTRY = LedgerEntry(key=KEY, operation="capture", reference="cap_1", amount=eur(
 
 
 def difference_kind(
-    movement: LedgerEntry, *events: payments.PaymentEvent, patience: timedelta = timedelta(0)
+    movement: LedgerEntry, *events: payments.PaymentEvent, min_wait: timedelta = timedelta(0)
 ) -> str | None:
     difference = compare_entry(
-        movement, recorded_operations(events).get(movement.key), now=LATER, grace_period=patience
+        movement, recorded_operations(events).get(movement.key), now=LATER, grace_period=min_wait
     )
     return difference.kind if difference else None
 
@@ -73,7 +73,7 @@ def test_times_are_reported_in_utc() -> None:
 
 
 def test_recent_pending_operation_is_not_reported() -> None:
-    assert difference_kind(ENTRY, STARTED, patience=timedelta(hours=2)) is None
+    assert difference_kind(ENTRY, STARTED, min_wait=timedelta(hours=2)) is None
 
 
 def test_wrong_manual_resolution_is_reported_without_a_grace_period() -> None:

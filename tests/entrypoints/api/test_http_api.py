@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from orderwright import Client, commands
 from orderwright.application.api.commands import operation_name
-from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.scopes import Scope
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
 from orderwright.entrypoints.cli.registry import app
@@ -25,7 +25,7 @@ PRIVATE = "customer@example.com"
 
 def test_every_public_command_has_an_operation():
     public = [kind for _, kind in inspect.getmembers(commands, inspect.isclass) if issubclass(kind, commands.Command)]
-    assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), "add it to application/api/operations.py"
+    assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), "add it to application/api/routes.py"
 
 
 def test_submit_distinguishes_new_repeated_and_conflicting_orders(api):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.api.operations import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from tests.entrypoints.api.server import api_server

@@ -108,21 +108,21 @@ def test_usage_errors_are_reported_and_change_nothing(dlq: DlqCli, arguments: li
 
 
 def test_show_includes_retry_preview_and_advice(dlq: DlqCli) -> None:
-    letter_id = dlq.add_message(b"{" + UNSAFE_TEXT.encode())
-    result = dlq.call("show", str(letter_id))
+    dead_letter_id = dlq.add_message(b"{" + UNSAFE_TEXT.encode())
+    result = dlq.call("show", str(dead_letter_id))
     for text in ("would be rejected again", "orderwright dlq edit 1", "body: is no JSON"):
         assert text in result.stdout
     assert "\x1b" not in result.stdout
-    assert dlq.data("show", str(letter_id))["retry_would"]["would_run"] is False
+    assert dlq.data("show", str(dead_letter_id))["retry_would"]["would_run"] is False
     assert dlq.call("show", "99").exit_code == 3
 
 
 def test_edited_message_is_retried_and_recorded_in_history(dlq: DlqCli) -> None:
-    letter_id = dlq.add_message(order_line(1)[:-1])
-    refused = dlq.call("edit", str(letter_id), "--file", "-", "--reason", "typo", stdin=b"{}")
+    dead_letter_id = dlq.add_message(order_line(1)[:-1])
+    refused = dlq.call("edit", str(dead_letter_id), "--file", "-", "--reason", "typo", stdin=b"{}")
     assert refused.exit_code == 3
     assert "are invalid" in refused.stderr
-    edited = dlq.call("edit", str(letter_id), "--file", "-", "--reason", "a brace", "--retry", stdin=order_line(1))
+    edited = dlq.call("edit", str(dead_letter_id), "--file", "-", "--reason", "a brace", "--retry", stdin=order_line(1))
     assert edited.exit_code == 0, edited.stderr
     assert "letter 2 is the edited copy of 1" in edited.stderr
     assert "sent to ow_orders" in edited.stderr

@@ -18,7 +18,7 @@ def table(database: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[PostgresLe
     monkeypatch.setenv("DATABASE_URL", database)
     yield (table := PostgresLeases(database))
     for beacon in list(table._liveness_locks.values()):
-        table.abandon(beacon.holder)
+        table.abandon(beacon.owner)
 
 
 def test_list_shows_lease_owners(table: PostgresLeases) -> None:

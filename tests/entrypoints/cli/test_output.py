@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.output import cell, emit_object, emit_rows, relative_time, to_json
 
 UNSAFE_TEXT = "a\x1b[31m\x07\x9b31m\u202egpj.exe\r\n[bold]\u2066\u200fé"

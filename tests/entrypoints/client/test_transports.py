@@ -4,7 +4,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, processes
-from orderwright.entrypoints.client.transports import open_transport
+from orderwright.entrypoints.client.order_producer_transports import open_transport
 
 
 def test_runtime_is_closed_if_the_transport_fails_to_open(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.connection_settings import access
+from orderwright.infrastructure.etcd.connection_settings import build_config
 from tests.servers.etcd import EtcdCluster
 
 
@@ -23,7 +23,7 @@ def connect(etcd: EtcdCluster) -> Iterator[Connect]:
     prefix, clients = f"test-{uuid4().hex}", list[Etcd]()
 
     def connect(*, url: str = etcd.url, deadline_s: float = 5.0) -> Etcd:
-        clients.append(Etcd(access(url, prefix=prefix), deadline_s=deadline_s))
+        clients.append(Etcd(build_config(url, prefix=prefix), deadline_s=deadline_s))
         return clients[-1]
 
     yield connect

@@ -16,7 +16,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig, access, parse_url
+from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig, build_config, parse_url
 from orderwright.infrastructure.etcd.json_encoding import absent, put, read, to_base64
 from tests.conftest import REQUIRE_ETCD
 from tests.infrastructure.etcd.conftest import Connect
@@ -61,18 +61,18 @@ def test_invalid_url_is_rejected_without_leaking_credentials(url: str, problem: 
 )
 def test_inconsistent_settings_are_rejected(given: dict[str, Any], problem: str) -> None:
     with pytest.raises(Misconfigured, match=problem):
-        access(**given)
+        build_config(**given)
 
 
 def test_unreadable_certificate_fails_at_construction(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match="etcd_ca, etcd_cert or etcd_key cannot be used: No such file"):
-        Etcd(access("etcds://one", ca=tmp_path / "none.pem"))
+        Etcd(build_config("etcds://one", ca=tmp_path / "none.pem"))
 
 
 def test_etcd_is_not_imported_unless_configured() -> None:
     code = (
         "import sys\nimport orderwright.entrypoints.bootstrap\n"
-        "from orderwright.entrypoints.bootstrap.coordination import lease_table, settings_store\n"
+        "from orderwright.entrypoints.bootstrap.lease_and_settings_stores import lease_table, settings_store\n"
         "from orderwright.application.settings.startup_settings import Settings\nfrom contextlib import ExitStack\n"
         "lease_table(Settings(), 'host=nowhere', ExitStack()); settings_store(Settings(), 'host=nowhere')\n"
         "print([name for name in sys.modules if 'infrastructure.etcd' in name or name == 'urllib3'])"
@@ -246,7 +246,7 @@ def tls_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdCluste
 
 def tls_client(cluster: EtcdCluster, **changes: Any) -> Etcd:
     cert, key = cluster.client()
-    return Etcd(access(cluster.url, **{"ca": cluster.ca, "cert": cert, "key": key, **changes}), deadline_s=1.5)
+    return Etcd(build_config(cluster.url, **{"ca": cluster.ca, "cert": cert, "key": key, **changes}), deadline_s=1.5)
 
 
 def test_client_with_a_valid_certificate_is_accepted(tls_cluster: EtcdCluster) -> None:

@@ -4,7 +4,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from orderwright.infrastructure import tls_warning
-from orderwright.infrastructure.etcd.connection_settings import access
+from orderwright.infrastructure.etcd.connection_settings import build_config
 from orderwright.infrastructure.etcd.factory import connect
 
 
@@ -20,5 +20,5 @@ from orderwright.infrastructure.etcd.factory import connect
 def test_only_remote_endpoints_without_tls_log_a_warning(url: str, warned: bool) -> None:
     tls_warning._warn.cache_clear()
     with capture_logs() as logs:
-        connect(access(url)).close()
+        connect(build_config(url)).close()
     assert [entry["setting"] for entry in logs] == (["coordination_url"] if warned else [])

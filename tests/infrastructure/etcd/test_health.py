@@ -9,7 +9,7 @@ import pytest
 from orderwright.application.doctor.etcd import check_cluster
 from orderwright.infrastructure.etcd import transport
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.connection_settings import access
+from orderwright.infrastructure.etcd.connection_settings import build_config
 from orderwright.infrastructure.etcd.health import check_cluster as examine
 from orderwright.infrastructure.etcd.health import min_next_epoch
 from orderwright.infrastructure.etcd.json_encoding import put
@@ -24,7 +24,7 @@ RunChecks = Callable[[], dict[str, tuple[str, str]]]
 def run_checks(etcd: EtcdCluster, monkeypatch: pytest.MonkeyPatch) -> RunChecks:
     monkeypatch.setattr("orderwright.infrastructure.etcd.health.MEMBER_TIMEOUT_S", 1.0)
     monkeypatch.setattr("orderwright.infrastructure.etcd.health.QUORUM_TIMEOUT_S", 2.0)
-    config = access(etcd.url, prefix=uuid4().hex)
+    config = build_config(etcd.url, prefix=uuid4().hex)
     return lambda: {finding.check: (finding.state, finding.why) for finding in check_cluster(examine(config))}
 
 

@@ -18,7 +18,7 @@ from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
-from orderwright.infrastructure.postgres.fencing_tokens import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 from tests.application.leases.lease_holder import NAME, prepare
 from tests.faults import signals
 from tests.faults.proxy import Proxy
@@ -108,7 +108,7 @@ def test_writes_never_interleave_under_cluster_and_writer_faults(etcd: EtcdClust
 
 def test_owner_keeps_its_lease_when_the_leader_is_frozen(etcd: EtcdCluster, connect: Connect, counter: str) -> None:
     """The lease lasts longer than a leader election."""
-    leases = LeaseManager(EtcdLeases(connect(), Fences(counter)), "holder", timedelta(seconds=10))
+    leases = LeaseManager(EtcdLeases(connect(), FencingTokens(counter)), "holder", timedelta(seconds=10))
     with leases.hold(NAME) as lease:
         etcd.leader().freeze()
         assert renewed(lease)
@@ -134,8 +134,8 @@ def test_partitioned_owner_stops_trusting_its_lease_before_a_takeover(
 ) -> None:
     lost: list[float] = []
     proxied_client = connect(url="etcd://" + ",".join(f"127.0.0.1:{proxy.port}" for proxy in proxied), deadline_s=1.0)
-    leases = LeaseManager(EtcdLeases(proxied_client, Fences(counter)), "cut off", SHORT)
-    rivals = LeaseManager(EtcdLeases(connect(), Fences(counter)), "rival", LONG)
+    leases = LeaseManager(EtcdLeases(proxied_client, FencingTokens(counter)), "cut off", SHORT)
+    rivals = LeaseManager(EtcdLeases(connect(), FencingTokens(counter)), "rival", LONG)
     with leases.hold(NAME, outside=True, on_lost=lambda: lost.append(time.monotonic())) as lease:
         for proxy in proxied:
             proxy.blackhole()
@@ -152,9 +152,9 @@ def test_partitioned_leader_cannot_renew_leases(etcd: EtcdCluster, connect: Conn
     """The client can still reach the old leader, which has not yet noticed that it lost the quorum."""
     isolated = etcd.leader()
     leases = LeaseManager(
-        EtcdLeases(connect(url=f"etcd://{isolated.address}", deadline_s=1.0), Fences(counter)), "lonely", SHORT
+        EtcdLeases(connect(url=f"etcd://{isolated.address}", deadline_s=1.0), FencingTokens(counter)), "lonely", SHORT
     )
-    rivals = LeaseManager(EtcdLeases(connect(), Fences(counter)), "rival", LONG)
+    rivals = LeaseManager(EtcdLeases(connect(), FencingTokens(counter)), "rival", LONG)
     with leases.hold(NAME, outside=True) as lease:
         isolated.cut_off()
         with rivals.hold(NAME, wait_s=20.0) as newer:

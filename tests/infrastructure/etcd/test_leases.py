@@ -15,7 +15,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.leases import EtcdLeases, boot_clock
 from orderwright.infrastructure.postgres import database as postgres
-from orderwright.infrastructure.postgres.fencing_tokens import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from tests.contracts import leases
 from tests.contracts.leases import TTL, CrashOwner, FencedWrite, acquire
@@ -61,7 +61,7 @@ def advance(fake_time: FakeTime) -> Advance:
 
 @pytest.fixture
 def table(client: Etcd, fake_time: FakeTime, module_database: str) -> EtcdLeases:
-    return EtcdLeases(client, Fences(module_database), clock=fake_time.clock)
+    return EtcdLeases(client, FencingTokens(module_database), clock=fake_time.clock)
 
 
 @pytest.fixture
@@ -144,7 +144,7 @@ def test_owner_unaware_of_a_takeover_cannot_write(
     [entry] = client.get(client.key("leases", "thing")).entries
     client.revoke(entry.lease)
     write(grant)
-    others = EtcdLeases(client, Fences(module_database))
+    others = EtcdLeases(client, FencingTokens(module_database))
     assert others.acquire("thing", others.register("second", TTL), TTL) is not None
     with pytest.raises(LeaseLost):
         write(grant)
@@ -166,7 +166,7 @@ def test_rolled_back_cluster_does_not_reuse_fencing_tokens(
 ) -> None:
     """A cluster restored from a snapshot has a base but no record of the tokens issued since."""
     epoch = acquire(table, holder, "another thing").epoch
-    Fences(module_database).raise_to("thing", epoch + 1000)
+    FencingTokens(module_database).raise_to("thing", epoch + 1000)
     assert table.acquire("thing", holder, TTL) is None
     assert acquire(table, holder).epoch > epoch + 1000
 
@@ -211,7 +211,7 @@ def test_lease_is_released_if_fencing_fails(
     table: EtcdLeases, client: Etcd, module_database: str, holder: LeaseOwner
 ) -> None:
     table.release(acquire(table, holder))
-    cut_off = EtcdLeases(client, Fences(make_conninfo(module_database, port=1)))
+    cut_off = EtcdLeases(client, FencingTokens(make_conninfo(module_database, port=1)))
     with pytest.raises(StoreUnavailable):
         cut_off.acquire("thing", cut_off.register("second", TTL), TTL)
     assert table.rows() == []

@@ -9,7 +9,7 @@ from uuid import uuid4
 import pytest
 
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.connection_settings import access
+from orderwright.infrastructure.etcd.connection_settings import build_config
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.contracts import settings as contract
 from tests.servers.etcd import EtcdCluster
@@ -48,13 +48,13 @@ def prefix() -> str:
 
 @pytest.fixture
 def store(etcd_cluster: EtcdCluster, prefix: str) -> Iterator[EtcdSettings]:
-    with closing(EtcdSettings(Etcd(access(etcd_cluster.url, prefix=prefix)))) as store:
+    with closing(EtcdSettings(Etcd(build_config(etcd_cluster.url, prefix=prefix)))) as store:
         yield store
 
 
 @pytest.fixture
 def other(etcd_cluster: EtcdCluster, prefix: str) -> Iterator[EtcdSettings]:
-    with closing(EtcdSettings(Etcd(access(etcd_cluster.url, prefix=prefix)))) as store:
+    with closing(EtcdSettings(Etcd(build_config(etcd_cluster.url, prefix=prefix)))) as store:
         yield store
 
 

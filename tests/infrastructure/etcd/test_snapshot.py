@@ -15,7 +15,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
-from orderwright.infrastructure.postgres.fencing_tokens import Fences
+from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 from tests.conftest import REQUIRE_ETCD
 from tests.contracts.leases import TTL, acquire
 from tests.contracts.settings import put
@@ -54,7 +54,7 @@ def test_fencing_tokens_stay_unique_when_revisions_repeat(
     etcd: EtcdCluster, connect: Connect, snapshot: Path, module_database: str
 ) -> None:
     """The former owner was frozen during the restore, so by its own clock it still holds the lease."""
-    first, second = (EtcdLeases(connect(), Fences(module_database)) for _ in range(2))
+    first, second = (EtcdLeases(connect(), FencingTokens(module_database)) for _ in range(2))
     acquire(first, first.register("first", TTL), "another thing")
     etcd.snapshot(snapshot)
     former = acquire(first, first.register("first again", TTL))

@@ -14,9 +14,9 @@ from orderwright.domain import outside
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http import http_gateways
+from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS
 from orderwright.infrastructure.gateways.openapi import document
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
-from orderwright.infrastructure.gateways.protocol import OPERATIONS
 from tests.domain.examples import eur
 from tests.infrastructure.gateways.scripted_server import respond_with, scripted_server
 from tests.servers.simulator import Simulator

@@ -10,7 +10,7 @@ from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import VoidPayment
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.monitoring.tracing import OtlpTracer
 from orderwright.workers.step_worker.service_calls import CallDispatcher
@@ -52,7 +52,7 @@ def sent_headers(telemetry, cooperative):
             cooperative_services=cooperative,
         )
         for order_id, traceparent in TRACEPARENTS.items():
-            job, request = Run(RunKey(order_id, Step.VOID), 1, 1), VoidPayment(key=order_id, authorization="a")
+            job, request = Job(JobKey(order_id, Step.VOID), 1, 1), VoidPayment(key=order_id, authorization="a")
             dispatcher.submit(Call(job, request, inquire=False, traceparent=traceparent))
         await_that(lambda: len(responses) == len(TRACEPARENTS))
         dispatcher.close()

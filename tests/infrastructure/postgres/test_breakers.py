@@ -8,7 +8,7 @@ import pytest
 
 from orderwright.application.breakers.model import Changed, State
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -35,8 +35,8 @@ def test_waiting_count_includes_only_due_unclaimed_jobs_of_the_steps(
 ) -> None:
     store = PostgresStore(database)
     later = store.now() + timedelta(hours=1)
-    wants = [DesiredRun(RunKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
-    store.enqueue_missing([*wants, DesiredRun(RunKey("o-1", Step.VOID), later), DesiredRun(RunKey("o-1", Step.NOTIFY))])
+    wants = [DesiredJob(JobKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
+    store.enqueue_missing([*wants, DesiredJob(JobKey("o-1", Step.VOID), later), DesiredJob(JobKey("o-1", Step.NOTIFY))])
     store.claim(["o-0"], [Step.CAPTURE], store.register("w", timedelta(seconds=30)))
     assert breaker_store.count_waiting([Step.CAPTURE, Step.VOID], 100) == 4
     assert breaker_store.count_waiting([Step.CAPTURE, Step.VOID], 2) == 2

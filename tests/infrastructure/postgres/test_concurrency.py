@@ -18,7 +18,7 @@ from psycopg import sql
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import DesiredRun, Step
+from orderwright.domain.process.jobs import DesiredJob, Step
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.waiting import wait_until
 from orderwright.infrastructure.postgres import migrate
@@ -311,9 +311,9 @@ def test_new_stock_for_the_same_orders_in_any_order_never_deadlocks(store: Postg
     def expedite(number: int) -> None:
         order = random.Random(number)
         for _ in range(10):
-            waiting = [DesiredRun(key, store.now() + HOUR) for key in plans]
+            waiting = [DesiredJob(key, store.now() + HOUR) for key in plans]
             with store.transaction() as transaction:
-                transaction.append([queue_request(dropped=plans, wanted=waiting, lock="plans")])
+                transaction.append([queue_request(dropped=plans, new_jobs=waiting, lock="plans")])
             with store.transaction() as transaction:
                 transaction.append([queue_request(due_now=order.sample(orders, 30), lock=f"stock-w+{number}")])
 

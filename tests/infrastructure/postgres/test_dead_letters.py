@@ -104,12 +104,12 @@ def test_redelivered_message_reuses_its_key(database: str, dead_letter_store: De
 
 
 def test_unencrypted_dead_letters_can_be_read_and_copied(store: PostgresStore) -> None:
-    letter_id = PostgresDeadLetters(store).add(message(b"{", headers={"content-type": "text/plain"}))
+    dead_letter_id = PostgresDeadLetters(store).add(message(b"{", headers={"content-type": "text/plain"}))
     dead_letter_store = make_dead_letter_store(store)
-    [legacy] = dead_letter_store.get([letter_id])
+    [legacy] = dead_letter_store.get([dead_letter_id])
     assert (legacy.body, legacy.headers, legacy.owner) == (b"{", {"content-type": "text/plain"}, "")
     with dead_letter_store.transaction() as decision:
-        note = Resolution(letter_id=letter_id, state=DeadLetterState.EDITED, by="ada", reason="comma")
+        note = Resolution(dead_letter_id=dead_letter_id, state=DeadLetterState.EDITED, by="ada", reason="comma")
         copy = decision.copy(legacy, b"{}", hashlib.sha256(b"{}").hexdigest(), note)
     [edited] = dead_letter_store.get([copy])
     assert (edited.body, edited.headers, edited.noted_reason) == (b"{}", legacy.headers, "comma")
@@ -118,11 +118,15 @@ def test_unencrypted_dead_letters_can_be_read_and_copied(store: PostgresStore) -
 
 def test_operator_notes_are_stored_encrypted(database: str, store: PostgresStore) -> None:
     dead_letter_store, key_store = make_dead_letter_store(store), make_key_store(store)
-    letter_id = dead_letter_store.add(message())
-    encrypted_note = key_store.encrypt_note(dead_letter_store.get([letter_id])[0].owner, "Mrs Lovelace called")
+    dead_letter_id = dead_letter_store.add(message())
+    encrypted_note = key_store.encrypt_note(dead_letter_store.get([dead_letter_id])[0].owner, "Mrs Lovelace called")
     with dead_letter_store.transaction() as decision:
         decision.resolve(
-            [Resolution(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason=encrypted_note)]
+            [
+                Resolution(
+                    dead_letter_id=dead_letter_id, state=DeadLetterState.DISCARDED, by="ada", reason=encrypted_note
+                )
+            ]
         )
     assert [letter.noted_reason for letter in dead_letter_store.page(Filter())] == ["Mrs Lovelace called"]
     with psycopg.connect(database) as connection:

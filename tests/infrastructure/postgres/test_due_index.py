@@ -10,7 +10,7 @@ from orderwright.domain.process.jobs import Step
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("job_queue")
-PARTITION_ARGUMENTS = {"partitions": 4, "patience": timedelta(seconds=10)}
+PARTITION_ARGUMENTS = {"partitions": 4, "min_wait": timedelta(seconds=10)}
 
 
 @pytest.mark.parametrize(

@@ -8,15 +8,15 @@ import pytest
 
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.infrastructure.postgres import health_queries, liveness_lock
-from orderwright.infrastructure.postgres.health_queries import Diagnosis
+from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 LEASE = timedelta(seconds=30)
-KEY = RunKey("A-1", Step.RISK, 0, 1)
+KEY = JobKey("A-1", Step.RISK, 0, 1)
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def store(database: str) -> Iterator[PostgresStore]:
 def holder(store: PostgresStore) -> LeaseOwner:
     """A lease owner of the current release that has claimed one run."""
     holder = store.register("worker", LEASE)
-    store.enqueue_missing([DesiredRun(key=KEY)])
+    store.enqueue_missing([DesiredJob(key=KEY)])
     assert [run.key for run in store.claim_due(10, list(Step), holder)] == [KEY]
     return holder
 
@@ -47,7 +47,7 @@ def apply_next_migration(dsn: str) -> None:
 def test_an_older_process_cannot_hold_claim_or_register(
     database: str, store: PostgresStore, holder: LeaseOwner
 ) -> None:
-    store.enqueue_missing([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
+    store.enqueue_missing([DesiredJob(key=JobKey("A-2", Step.RISK, 0, 1))])
     apply_next_migration(database)
     assert not store.renew(holder, LEASE)
     for attempt in (
@@ -88,7 +88,7 @@ def test_next_release_can_work_and_can_be_locked_out_in_turn(
 ) -> None:
     apply_next_migration(database)
     monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
-    store.enqueue_missing([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
+    store.enqueue_missing([DesiredJob(key=JobKey("A-2", Step.RISK, 0, 1))])
     successor = store.register("worker", LEASE)
     assert len(store.claim(["A-2"], list(Step), successor)) == 1
     with psycopg.connect(database) as connection:
@@ -101,6 +101,6 @@ def test_diagnosis_lists_running_older_processes(
     database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store.register("worker-1", LEASE)
-    assert Diagnosis(database).older_processes() == []
+    assert HealthQueries(database).older_processes() == []
     monkeypatch.setattr(health_queries, "newest_migration", lambda: newest_migration() + 1)
-    assert Diagnosis(database).older_processes() == ["worker-1"]
+    assert HealthQueries(database).older_processes() == ["worker-1"]

@@ -4,7 +4,7 @@ from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import order as orders
 from orderwright.domain import process as processes
 from orderwright.domain.fulfillment import LabelPurchased
-from orderwright.infrastructure.postgres.health_queries import Diagnosis
+from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.domain.examples import NOON, an_order, eur
 
@@ -26,4 +26,4 @@ def test_duplicate_tracking_number_is_found(database: str) -> None:
             append(store, f"fulfillment-{parcel}", label(tracking))
     finally:
         store.close()
-    assert Diagnosis(database).shared_tracking() == {"T1": ["o1+1", "o2+1"]}
+    assert HealthQueries(database).shared_tracking() == {"T1": ["o1+1", "o2+1"]}

@@ -38,7 +38,7 @@ def table(database: str) -> Iterator[PostgresLeases]:
     table = PostgresLeases(database)
     yield table
     for holder in list(table._liveness_locks.values()):
-        table.abandon(holder.holder)
+        table.abandon(holder.owner)
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.ports.store import LeaseOwner, RunDisposition
-from orderwright.domain.process.jobs import DesiredRun, Step
+from orderwright.application.ports.store import JobDisposition, LeaseOwner
+from orderwright.domain.process.jobs import DesiredJob, Step
 from orderwright.infrastructure.postgres.database import Connection, connect
 from orderwright.infrastructure.postgres.event_rows import AppendCall
 from orderwright.infrastructure.postgres.queries import load
@@ -56,14 +56,16 @@ def read_orders(number: int) -> tuple[str, Mapping[str, Any]]:
 def enqueue_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
     requests = [
-        append_request({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[DesiredRun(key)], carried=[key])
+        append_request(
+            {}, (f"order-mine{number}", "text"), lock=key.order_id, new_jobs=[DesiredJob(key)], carried=[key]
+        )
     ]
     return "append", AppendCall(requests, HOLDER).arguments()
 
 
 def complete_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
-    settled = [RunDisposition(key=key, epoch=HOLDER.epoch, state="done")]
+    settled = [JobDisposition(key=key, epoch=HOLDER.epoch, state="done")]
     written = (f"order-mine{number}", "text")
     requests = [
         append_request({f"order-mine{number}": 1}, written, lock=key.order_id, settled=settled, due_now=["nobody"])

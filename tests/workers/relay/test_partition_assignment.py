@@ -6,8 +6,8 @@ import pytest
 
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import DesiredRun, Step
-from orderwright.domain.process.jobs import RunKey as Key
+from orderwright.domain.process.jobs import DesiredJob, Step
+from orderwright.domain.process.jobs import JobKey as Key
 from orderwright.workers.relay.partition_assignment import Assignment, RelayAssigner, full_assignment
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.memory.clock import Clock
@@ -43,7 +43,7 @@ class Cluster:
         )
 
     def want(self, *orders: str) -> None:
-        self.store.enqueue_missing([DesiredRun(Key(order_id, Step.RISK)) for order_id in orders])
+        self.store.enqueue_missing([DesiredJob(Key(order_id, Step.RISK)) for order_id in orders])
 
     def advance(self, time: timedelta) -> None:
         self.store.clock.advance(time)
@@ -135,7 +135,7 @@ def test_relays_adapt_to_new_partition_count(orders: list[str]) -> None:
         for relay in relays:
             relay.poll()
     partition_sets = [assignment_of(relay).partitions for relay in relays]
-    assert set.union(*(set(portion.owned) for portion in partition_sets if portion)) == set(range(6))
+    assert set.union(*(set(partition_set.owned) for partition_set in partition_sets if partition_set)) == set(range(6))
     cluster.want(*orders)
     for relay in relays:
         relay.poll()

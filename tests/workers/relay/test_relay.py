@@ -11,7 +11,7 @@ from orderwright.application.engine.wakeups import best_effort
 from orderwright.application.ports.append_listener import MAX_SLEEP_S
 from orderwright.domain import outside
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Transient
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.relay import relay as module
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until
@@ -70,7 +70,7 @@ def test_sends_wakeup_for_due_retry(shop: PostgresShop) -> None:
 
 def test_sends_wakeup_for_due_timer(shop: PostgresShop) -> None:
     sent = WakeUpRecorder()
-    shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
+    shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
     relay(shop, sent).poll()
     assert sent.pairs == []
     expedite_runs(shop)
@@ -206,7 +206,7 @@ def test_empty_batch_does_not_contact_broker() -> None:
 def test_sleeps_until_next_job_is_due(shop: PostgresShop) -> None:
     instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener())
     assert instance._next_pause_s() == MAX_SLEEP_S, "there is nothing to do"
-    shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
+    shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
     assert instance._next_pause_s() == MAX_SLEEP_S
     shop.store.sql("UPDATE step_runs SET wake_at = clock_timestamp() + interval '3 s'")
     assert instance._next_pause_s() <= 3.0

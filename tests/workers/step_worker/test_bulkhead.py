@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.bulkhead import Bulkhead
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
@@ -24,7 +24,7 @@ def fill(runs: ClaimedJobs, steps: tuple[Step, ...], in_flight: int) -> None:
         admitted = [step for step in steps if bulkhead.take(step)]
         if not admitted:
             return
-        runs.hold(Run(RunKey(f"o{next(numbers)}", admitted[0]), 1, 1))
+        runs.hold(Job(JobKey(f"o{next(numbers)}", admitted[0]), 1, 1))
 
 
 @pytest.mark.parametrize(("slow", "left"), [(1, 333), (2, 111), (3, 37), (4, 12)])
@@ -44,7 +44,7 @@ def test_local_steps_need_no_slot() -> None:
 
 def test_finishing_job_frees_slot_for_next_step() -> None:
     runs = ClaimedJobs()
-    run = Run(RunKey("o1", Step.LABEL), 1, 1)
+    run = Job(JobKey("o1", Step.LABEL), 1, 1)
     runs.hold(run)
     assert not Bulkhead(runs, 1).take(Step.CAPTURE)
     assert Bulkhead(runs, 1, {"o1": Inputs(responses=[(run, Transient("x"))])}).take(Step.CAPTURE)

@@ -4,12 +4,12 @@ import pytest
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 
 
-def run(order_id: str, step: Step = Step.RISK, epoch: int = 1) -> Run:
-    return Run(RunKey(order_id, step), 1, epoch)
+def run(order_id: str, step: Step = Step.RISK, epoch: int = 1) -> Job:
+    return Job(JobKey(order_id, step), 1, epoch)
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.breakers.interfaces import AllClosed
 from orderwright.application.engine.order_runner import Call
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S, Claims
@@ -73,7 +73,7 @@ class Worker:
         self.claims = Claims(deps, WorkerSettings(name="w", in_flight=in_flight), self.in_flight, Counters())
 
     def want(self, step: Step, count: int) -> None:
-        self.store.enqueue_missing([DesiredRun(RunKey(f"{step}-{number:03}", step)) for number in range(count)])
+        self.store.enqueue_missing([DesiredJob(JobKey(f"{step}-{number:03}", step)) for number in range(count)])
 
     def poll(self, times: int) -> Counter[str]:
         for _ in range(times):

@@ -11,7 +11,7 @@ from orderwright.application.breakers.interfaces import AllClosed
 from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.domain import outside
 from orderwright.domain.errors import BreakerOpen, OutcomeUnknown, RateLimited, Transient
-from orderwright.domain.process.jobs import Run, Step
+from orderwright.domain.process.jobs import Job, Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
@@ -41,11 +41,11 @@ class FakeBreakers(AllClosed):
     def return_unused(self, dependency: str, count: int, /) -> None:
         self.returned += count
 
-    def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
+    def admit(self, dependency: str, run: Job, requests: int = 1, /) -> None:
         if dependency in self.rejecting:
             raise BreakerOpen(dependency)
 
-    def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
+    def report(self, dependency: str, run: Job, error: Exception | None, elapsed_s: float, /) -> None:
         assert elapsed_s >= 0
         self.reports.append((dependency, run.key.order_id, error))
 

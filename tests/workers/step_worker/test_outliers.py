@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from datetime import timedelta
 from random import Random
 
-from orderwright.application.breakers.shared_breakers import FleetBreakers
+from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.outside import Answer, AuthorizePayment, Request
-from orderwright.domain.process.jobs import RunRow, Step
+from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
@@ -48,7 +48,7 @@ class LowTrafficShop:
         self.store = MemoryStore(lambda: NOON + timedelta(seconds=self.seconds), rng.random)
         self.breaker_store = MemoryBreakers(self.store.now, lambda steps, limit: len(self._waiting(steps)[:limit]))
         self.gateway, mailbox = SelectivelyFailingGateway(), Mailbox()
-        breakers = FleetBreakers(
+        breakers = SharedBreakers(
             self.breaker_store,
             process="w",
             restore_attempts=self.store.restore_attempts,
@@ -78,7 +78,7 @@ class LowTrafficShop:
         self.worker = WorkerLoop(deps, WorkerSettings(name="w", threads=0, retry=RetryPolicy(attempts=8)))
         self.place(*BAD)
 
-    def _waiting(self, steps: Sequence[Step]) -> list[RunRow]:
+    def _waiting(self, steps: Sequence[Step]) -> list[JobRow]:
         now, rows = self.store.now(), self.store.runs()
         return [row for row in rows if row.state == "ready" and row.due_at <= now and row.key.step in steps]
 

@@ -15,7 +15,7 @@ from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.jobs import Run, RunKey, Step
+from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
@@ -48,20 +48,20 @@ class BlockingGateway:
 
 class ResultRecorder:
     def __init__(self) -> None:
-        self.results: list[tuple[Run, Answer | Exception]] = []
+        self.results: list[tuple[Job, Answer | Exception]] = []
 
-    def __call__(self, run: Run, response: Answer | Exception) -> None:
+    def __call__(self, run: Job, response: Answer | Exception) -> None:
         self.results.append((run, response))
 
 
 def email(number: int) -> Call:
     request = outside.NotifyCustomer(key=f"n{number}", order_id="o", person=ADA, template="t")
-    return Call(Run(RunKey("o", Step.NOTIFY, 0, number), 1, 1), request, inquire=False)
+    return Call(Job(JobKey("o", Step.NOTIFY, 0, number), 1, 1), request, inquire=False)
 
 
 def void(number: int, *, inquire: bool = False) -> Call:
     request = outside.VoidPayment(key=f"v{number}", authorization="a")
-    return Call(Run(RunKey("o", Step.VOID, 0, number), 1, 1), request, inquire)
+    return Call(Job(JobKey("o", Step.VOID, 0, number), 1, 1), request, inquire)
 
 
 @pytest.fixture

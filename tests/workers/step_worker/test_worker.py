@@ -11,7 +11,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
-from orderwright.domain.process.jobs import DesiredRun, RunKey, Step
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps
 from orderwright.workers.step_worker.loop import MAX_CONFLICTS
 from tests.support.faulty_stores import AFTER, BEFORE
@@ -225,7 +225,7 @@ def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -
 
 
 def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresShop) -> None:
-    shop.store.enqueue_missing([DesiredRun(RunKey("nobody", Step.LABEL, 1))])
+    shop.store.enqueue_missing([DesiredJob(JobKey("nobody", Step.LABEL, 1))])
     shop.wake(shop.worker(), "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     [dead_letter] = shop.store.dead_letters()

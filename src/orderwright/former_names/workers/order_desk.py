@@ -1,3 +1,3 @@
-"""Alias of `orderwright.entrypoints.client.order_desk`."""
+"""Alias of `orderwright.entrypoints.client.order_command_client`."""
 
-from orderwright.entrypoints.client.order_desk import *
+from orderwright.entrypoints.client.order_command_client import *

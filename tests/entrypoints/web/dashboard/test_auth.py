@@ -34,7 +34,7 @@ def add_users(database: str, *roles: Role) -> None:
 
 def example_path(route: Route) -> str:
     """Return a concrete path that matches the route."""
-    return route.path.replace("<key:order_id>", "o1").replace("<int:letter_id>", "1").replace("<int:number>", "1")
+    return route.path.replace("<key:order_id>", "o1").replace("<int:dead_letter_id>", "1").replace("<int:number>", "1")
 
 
 def test_startup_key_grants_local_access_until_a_user_exists(database: str, dashboard: Any, admin: Browser) -> None:

@@ -26,7 +26,7 @@ def test_untrusted_text_is_escaped_on_every_page(shop: PostgresShop, database: s
     escaped_count = 0
     for route in ROUTES:
         if route.method == "GET" and route.name != "export":
-            path = route.path.replace("<key:order_id>", quote(MARKUP, safe="")).replace("<int:letter_id>", "1")
+            path = route.path.replace("<key:order_id>", quote(MARKUP, safe="")).replace("<int:dead_letter_id>", "1")
             for url in (path.replace("<int:number>", "1"), f"{path}?reveal=1&q=&id_prefix={quote(MARKUP, safe='')}"):
                 text = admin.get(url).text
                 assert "<script>x" not in text, url

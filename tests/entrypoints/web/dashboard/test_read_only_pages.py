@@ -12,7 +12,7 @@ from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.dashboard import labels
+from orderwright.entrypoints.web.dashboard import display_text
 from orderwright.entrypoints.web.dashboard.charts import by_minute, chart
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
@@ -110,14 +110,18 @@ def test_settings_page_lists_settings_and_read_models(admin: Browser) -> None:
 
 
 def test_every_stage_step_and_service_has_a_label() -> None:
-    assert (tuple(labels.STAGES), labels.PAYMENTS, labels.FULFILLMENTS) == (STAGES, PAYMENTS, FULFILLMENTS)
-    assert set(labels.STEPS) == set(Step)
-    assert set(labels.SERVICES) == set(DEPENDENCY.values())
-    assert all(labels.spaced(reason) for reason in HoldReason)
+    assert (tuple(display_text.STAGES), display_text.PAYMENTS, display_text.FULFILLMENTS) == (
+        STAGES,
+        PAYMENTS,
+        FULFILLMENTS,
+    )
+    assert set(display_text.STEPS) == set(Step)
+    assert set(display_text.SERVICES) == set(DEPENDENCY.values())
+    assert all(display_text.spaced(reason) for reason in HoldReason)
 
 
 @pytest.mark.parametrize(
     ("seconds", "expected"), [(None, "0 s"), (59.9, "59 s"), (61, "1 min 1 s"), (3601, "1 h"), (90_061, "1 d 1 h")]
 )
 def test_duration_shows_at_most_two_adjacent_units(seconds: float | None, expected: str) -> None:
-    assert labels.format_duration(seconds) == expected
+    assert display_text.format_duration(seconds) == expected

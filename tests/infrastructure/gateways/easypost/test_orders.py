@@ -11,7 +11,7 @@ from orderwright.commands import CancelOrder, CreateReturn, CustomsEntry, Releas
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
-from orderwright.domain.process.attention import order_items
+from orderwright.domain.process.order_problems import order_items
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway

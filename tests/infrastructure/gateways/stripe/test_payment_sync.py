@@ -25,7 +25,7 @@ from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
 from orderwright.domain.process import Policy
-from orderwright.domain.process.balance import balance
+from orderwright.domain.process.payment_balance import balance
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.domain.examples import an_order
 from tests.support.faulty_stores import FaultyMemory

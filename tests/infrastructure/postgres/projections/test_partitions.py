@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.ports.partitions import partition_key, partition_of
+from orderwright.application.ports.partition_hashing import partition_key, partition_of
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.domain.errors import Misconfigured

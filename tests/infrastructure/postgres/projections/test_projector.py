@@ -14,7 +14,7 @@ import pytest
 
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
-from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, Stopped, status, verify
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries, StockLevels

@@ -7,13 +7,13 @@ import typer
 
 from orderwright.application.api.scopes import Scope
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.bootstrap.api import ApiTokens
+    from orderwright.entrypoints.bootstrap.api_dependencies import ApiTokens
 
 app = group("tokens", "Manage the bearer tokens of the HTTP API.")
 
@@ -56,6 +56,6 @@ def revoke(cli: Cli, name: Name) -> None:
 
 
 def _tokens(runtime: "Runtime") -> "ApiTokens":
-    from orderwright.entrypoints.bootstrap.api import api_tokens
+    from orderwright.entrypoints.bootstrap.api_dependencies import api_tokens
 
     return api_tokens(runtime)

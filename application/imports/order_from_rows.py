@@ -7,8 +7,14 @@ from typing import Any
 from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.mapping import TableMapping
-from orderwright.application.imports.shop_order import Details, ExportedOrder, SkipReason
-from orderwright.application.imports.values import check_id, parse_amount, parse_boolean, parse_currency, parse_quantity
+from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason
+from orderwright.application.imports.value_parsers import (
+    check_id,
+    parse_amount,
+    parse_boolean,
+    parse_currency,
+    parse_quantity,
+)
 from orderwright.domain.errors import CommandRefused
 
 Cells = Sequence[str]

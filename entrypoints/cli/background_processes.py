@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated, Protocol
 
 import typer
 
-from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command, setting
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, setting
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
 from orderwright.entrypoints.cli.thread_errors import exit_on_thread_error
 

@@ -68,9 +68,9 @@ def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> Lea
     client = etcd(settings)
     exit_stack.callback(client.close)
     from orderwright.infrastructure.etcd.leases import EtcdLeases
-    from orderwright.infrastructure.postgres.fencing_tokens import Fences
+    from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 
-    return EtcdLeases(client, Fences(direct))
+    return EtcdLeases(client, FencingTokens(direct))
 
 
 def settings_store(settings: Settings, direct: str) -> SettingsStore:
@@ -112,9 +112,9 @@ def epoch_status(settings: Settings, direct: str) -> EpochStatus | None:
         return None
     with closing(etcd(settings)) as client:
         from orderwright.infrastructure.etcd.health import min_next_epoch
-        from orderwright.infrastructure.postgres.fencing_tokens import Fences
+        from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 
-        fenced = Fences(
+        fenced = FencingTokens(
             direct
         ).highest_external_token()  # read first, so that a lease issued meanwhile causes no false alarm
         return EpochStatus(reached=min_next_epoch(client), fenced=fenced)
@@ -128,10 +128,10 @@ def etcd(settings: Settings) -> "Etcd":
 
 
 def _access(settings: Settings) -> "EtcdConfig":
-    from orderwright.infrastructure.etcd.connection_settings import access
+    from orderwright.infrastructure.etcd.connection_settings import build_config
 
     password = settings.etcd_password
-    return access(
+    return build_config(
         settings.coordination_url or "",
         prefix=settings.etcd_prefix,
         ca=settings.etcd_ca,

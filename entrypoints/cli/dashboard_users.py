@@ -8,7 +8,7 @@ import typer
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.web.dashboard.roles import Role

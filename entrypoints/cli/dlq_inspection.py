@@ -13,7 +13,7 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from unicodedata import normalize
 
 from orderwright.application.imports.addresses import billing_address, shipping_address
 from orderwright.application.imports.amounts import ExportedAmounts, ExportedLine, submission_amounts
-from orderwright.application.imports.values import SCIENTIFIC_NOTATION, parse_date
+from orderwright.application.imports.value_parsers import SCIENTIFIC_NOTATION, parse_date
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.application.submission.schema import EMAIL_PATTERN, MAX_PARTS
 from orderwright.domain.errors import CommandRefused

@@ -4,8 +4,8 @@ from orderwright.application.commands.attention import DismissItem, SettleMoneyO
 from orderwright.application.commands.validation import one_of
 from orderwright.application.queries.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.attention import Item, Kind
-from orderwright.entrypoints.web.dashboard.forms import parse_id, required_reason
+from orderwright.domain.process.order_problems import Item, Kind
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
 from orderwright.entrypoints.web.dashboard.order_actions import confirm_on_order
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 

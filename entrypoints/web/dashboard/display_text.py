@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping
 
-from orderwright.application.queries.labels import SERVICES, STEPS, format_duration, spaced
+from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Template
 from orderwright.domain.returns.emails import parse_ordinal

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, TypeVar
 
 from orderwright.application.api.context import Backend
 from orderwright.domain.personal import CustomerIdentity
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.processes import intake
-from orderwright.entrypoints.bootstrap.runtime import Runtime
 from orderwright.infrastructure.postgres.api_tokens import ApiTokens
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempotencyKeys

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable
 
 from orderwright.application.ports.leases import LeaseRow
-from orderwright.application.projections.read_models import ProjectionStatus
+from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import OrderwrightError
 
 NO_PROJECTOR = "no projector holds its lease"

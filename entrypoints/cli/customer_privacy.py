@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_bulk import current_operator
 from orderwright.entrypoints.cli.exit_codes import INTERRUPTED, PARTIAL, Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from datetime import datetime
 
-from orderwright.application.projections.read_models import Rate
+from orderwright.application.projections.query_interface import Rate
 from orderwright.entrypoints.web.dashboard.charts import Chart, by_minute, chart
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 

@@ -15,7 +15,7 @@ from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.process import StepSucceeded
-from orderwright.domain.process.attention import Item, order_items
+from orderwright.domain.process.order_problems import Item, order_items
 
 ROUTINE_EVENTS = frozenset(
     {

@@ -8,7 +8,7 @@ from orderwright.application.settings.editor import Values, assign, differences,
 from orderwright.application.settings.runtime_settings import setting_descriptions
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
-from orderwright.entrypoints.web.dashboard.forms import required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 MAX_LOG_ENTRIES = 200

@@ -8,9 +8,9 @@ import typer
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -53,7 +53,7 @@ def check(  # noqa: PLR0913 - one parameter per option
     The service must report test mode, unless you pass --sandbox. Exits with code 1 if a check fails.
     """
     from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
-    from orderwright.application.conformance.runner import TEST_ADDRESS
+    from orderwright.application.conformance.service_assertions import TEST_ADDRESS
 
     if service:
         cli.flags[f"{name}_service"] = service

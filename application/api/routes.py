@@ -3,7 +3,7 @@
 The HTTP server, the OpenAPI document and the Python client all use this list.
 """
 
-from orderwright.application.api import dead_letters, events, labels, orders, printing, stock, submission
+from orderwright.application.api import dead_letters, events, orders, printing, shipping_labels, stock, submission
 from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.returns import get_return, list_returns
@@ -24,12 +24,16 @@ _TABLE = (
     Operation("GET", "/orders", Scope.READ, orders.list_orders),
     Operation("GET", "/orders/{order_id}", Scope.READ, orders.get_order),
     Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, orders.get_parcel),
-    Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, labels.get_parcel_label),
+    Operation(
+        "GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, shipping_labels.get_parcel_label
+    ),
     Operation("GET", "/parcels", Scope.READ, orders.list_parcels),
     Operation("GET", "/labels", Scope.PERSONAL_DATA, printing.print_labels),
     Operation("GET", "/packing-slips", Scope.PERSONAL_DATA, printing.print_slips),
     Operation("GET", "/orders/{order_id}/returns/{number}", Scope.READ, get_return),
-    Operation("GET", "/orders/{order_id}/returns/{number}/label", Scope.PERSONAL_DATA, labels.get_return_label),
+    Operation(
+        "GET", "/orders/{order_id}/returns/{number}/label", Scope.PERSONAL_DATA, shipping_labels.get_return_label
+    ),
     Operation("GET", "/returns", Scope.READ, list_returns),
     Operation("GET", "/stock", Scope.READ, stock.list_stock),
     Operation("GET", "/stock/{sku}", Scope.READ, stock.get_stock),

@@ -10,12 +10,12 @@ from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import non_gateway_refunds
-from orderwright.domain.process.balance import balance
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
+from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
 from orderwright.domain.process.steps.context import require_placed

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.domain.returns.events import EarlierRefunds, Resolution
-from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.write_command_options import read_input, report
 

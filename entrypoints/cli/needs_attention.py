@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute
 
 if TYPE_CHECKING:
     from orderwright.application.queries.attention import AttentionItem
-    from orderwright.domain.process.attention import Item
+    from orderwright.domain.process.order_problems import Item
 
 app = group("attention", "List, dismiss and settle order problems that need an operator.")
 
@@ -35,7 +35,7 @@ def list_items(
 ) -> None:
     """List all problems that need an operator, newest first, each with the recommended action."""
     from orderwright.application.queries.attention import MAX_LAG_S
-    from orderwright.domain.process.attention import Kind
+    from orderwright.domain.process.order_problems import Kind
 
     if kind is not None and kind not in list(Kind):
         raise Usage(f"--kind {kind}: must be one of {', '.join(Kind)}")

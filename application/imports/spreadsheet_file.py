@@ -9,13 +9,13 @@ import orjson
 
 from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.mapping import TableMapping
+from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.shop_order import ImportOptions, ShopOrder, convert
-from orderwright.application.imports.table_order import Layout, TableOrder, unescape
+from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.intake.submit_report import RejectedLine
 from orderwright.application.support.csv_export import escape_formula
 from orderwright.application.support.csv_reader import Table
-from orderwright.application.support.json_documents import NumberedLine
+from orderwright.application.support.json_stream_splitter import NumberedLine
 from orderwright.application.support.text_files import TextLines
 from orderwright.application.support.xlsx_reader import XlsxLines
 

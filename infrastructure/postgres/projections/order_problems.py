@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from orderwright.application.ports.store import Meta, RecordedEvent
-from orderwright.application.projections.attention import dated_items, is_routine
-from orderwright.application.projections.batch import SqlRowStore
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
+from orderwright.application.projections.order_problems import dated_items, is_routine
 from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.table import Table
+from orderwright.application.projections.write_batch import SqlRowStore
 from orderwright.domain.process import StepSucceeded
 from orderwright.domain.process.order_view import ORDER_CATEGORIES
 from orderwright.infrastructure.postgres.queries import load
