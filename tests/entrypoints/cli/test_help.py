@@ -15,7 +15,11 @@ from orderwright.entrypoints.cli.registry import app
 GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
-    "parcels": {"list", "shipped", "short", "reship", "refund"},
+    "parcels": {"list", "shipped", "short", "reship", "refund", "ready", "collected", "labels", "slips", "set-details"},
+    "webhooks": {
+        *("add", "list", "update", "remove", "enable", "disable"),
+        *("test", "deliveries", "resend", "rotate-secret"),
+    },
     "payments": {"refund", "withdraw", "refund-failed", "sync"},
     "returns": {
         *("list", "create", "approve", "reject", "cancel", "receive", "settle", "resolve-cancelled"),
@@ -42,7 +46,7 @@ GROUPS = {
 TOP_LEVEL_COMMANDS = {
     "reconcile",
     *("demo", "dev", "submit", "replay", "report", "doctor", "events"),
-    *("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
+    *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
 }
 SLOW_TO_IMPORT = ("kombu", "psycopg", "pydantic", "structlog", "orderwright.entrypoints.bootstrap", "urllib3")
 
