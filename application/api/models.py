@@ -50,7 +50,8 @@ class Parcel:
     order_id: str
     number: int
     status: str
-    """`planned`, `labelled`, `picking`, `ready_for_pickup`, `shipped`, `delivered`, `lost`, `returned` or `cancelled`."""
+    """`planned`, `labelled`, `picking`, `ready_for_pickup`, `shipped`, `delivered`, `lost`, `returned` or
+    `cancelled`."""
     warehouse: str
     lines: tuple[Units, ...]
     carrier: str | None

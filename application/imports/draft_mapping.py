@@ -21,7 +21,8 @@ _ADDRESS = {
 }
 _PATTERNS = {
     "order": {
-        "order_id": "order(?:id|number|no|ref|reference)?|invoice(?:no|number)?|(?:bestell|auftrags)(?:nummer|nr)|commande",
+        "order_id": "order(?:id|number|no|ref|reference)?|invoice(?:no|number)?|"
+        "(?:bestell|auftrags)(?:nummer|nr)|commande",
         "currency": "(?:order)?currency(?:code)?|währung|devise",
         "shipping": "(?:order)?shipping(?:cost|fee|total|amount|price)?|freight|postage|versand(?:kosten)?",
         "tax": "(?:order)?(?:total|sales)?(?:tax|taxes|vat)(?:total|amount)?|mwst|tva",

@@ -185,7 +185,8 @@ EVENT_TYPES = (
     ),
     EventType(
         "payment.captured",
-        "Money was captured, also directly at the provider. A payment captured at checkout is reported as parcels ship.",
+        "A worker captured money, or a person did so at the payment provider. "
+        "A payment captured at checkout is reported as parcels ship.",
         (payment.Captured, payment.CapturedExternally),
         _payment,
     ),

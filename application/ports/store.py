@@ -70,7 +70,7 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     - `events`: (stream, event) pairs in append order.
     - `settled`: the next states of claimed jobs. Their fencing tokens deduplicate the request; if there are none, the
       command ID does.
-    - `wanted`: jobs to enqueue. Those also in `carried` are inserted as already claimed by the caller.
+    - `new_jobs`: jobs to enqueue. Those also in `carried` are inserted as already claimed by the caller.
     - `due_now`: orders whose waiting `allocate` jobs become due because stock arrived.
     - `revived`: dead jobs that an operator retries. They become due now, with attempt and crash counts reset.
     """

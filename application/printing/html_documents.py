@@ -1,4 +1,4 @@
-"""Render packing slips and SVG labels as self-contained HTML files. Browsers have fonts for every customer's script."""
+"""Render packing slips and SVG labels as self-contained HTML files. Browsers can display addresses in any language."""
 
 from base64 import b64encode
 from collections.abc import Sequence

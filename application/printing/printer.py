@@ -44,6 +44,8 @@ class Printer:
         selected, skipped, has_more = self._select(selection)
         file, included, content = LabelFile(), [], b""
         for parcel in selected:
+            if selection.pick_list and parcel.view.fulfillments[parcel.number].is_pickup():
+                continue  # needs no label, so the batch is complete without it
             try:
                 self._add_label(file, parcel)
                 included.append(parcel)
@@ -123,7 +125,7 @@ class Printer:
 
 
 def _current_parcels(view: OrderView) -> list[int]:
-    """Return the parcels that have yet to ship, so that a used label is not printed beside them. If none, return all."""
+    """Return the unshipped parcels, so that no used label is printed with them. If all have shipped, return all."""
     parcels = {
         number: parcel for number, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse
     }

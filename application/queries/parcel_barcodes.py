@@ -1,6 +1,6 @@
 """The number in a packing slip's barcode, and the lookup of a scanned number.
 
-An order ID can be too long for a barcode, and keyboard-style scanners mistype symbols and accents. The barcode therefore
+An order ID can be too long for a barcode, and keyboard-style scanners mistype symbols and accents, so the barcode
 holds only digits: the position of the parcel's first event, then a checksum of its stream name. The checksum rejects
 typing errors, other barcodes, and positions that were reused after a database restore. Printed slips depend on this
 format, so it must not change.

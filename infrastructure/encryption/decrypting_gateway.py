@@ -95,7 +95,7 @@ class DecryptingGateway:
         return response
 
     def _store_label(self, key: str, owner: str, person: Person, document: LabelDocument) -> None:
-        """Store the file before the worker records the purchase. After a failure, the status lookup returns it again."""
+        """Store the file before the worker records the purchase. After a failure, a status lookup returns it again."""
         order_id = key.partition(":")[0].partition("+")[0]
         identity = CustomerIdentity(customer_id=person.customer_id, order_id=order_id, email=person.email)
         try:

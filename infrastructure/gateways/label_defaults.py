@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from orderwright.application.settings.shipping_settings import ProductSettings
+from orderwright.application.settings.shipping_label_settings import ProductSettings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.shipping import ParcelItem, ShipFrom

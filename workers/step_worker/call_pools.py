@@ -63,8 +63,8 @@ class CallPool(ABC):
     """Base class for call pools.
 
     Each caller runs `work`, which executes calls from `next_for` until that returns None. The last caller does not exit
-    while calls are queued. `work` maintains `busy`, the callers that have a call, and `wait_s`, the time that the latest
-    call spent in the queue.
+    while calls are queued. `work` maintains `busy`, the callers that have a call, and `wait_s`, the time that the
+    latest call spent in the queue.
     """
 
     def __init__(self, dependency: str, work: CallerLoop) -> None:

@@ -1,4 +1,4 @@
-"""Compares a projection's rebuilt tables with the tables in use, to show what a switch to the rebuilt ones changes.
+"""Compares a projection's rebuilt tables with the tables in use, to preview the changes before switching.
 
 The comparison first brings the rebuilt tables up to the same event as the tables in use. It runs in a database
 snapshot, so it does not block updates.
