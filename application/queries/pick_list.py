@@ -12,6 +12,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.order_detail import order_events
+from orderwright.application.queries.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
@@ -64,9 +65,17 @@ class PickListQuery:
                     limit -= 1
             after = (page[-1][2], page[-1][1])
 
+    def scan(self, barcode: str) -> tuple[str, int] | None:
+        """Return the shop's order ID and the parcel number for a packing slip's barcode, or None."""
+        return find_parcel(self.store, barcode)
+
+    def order(self, order_id: str) -> OrderView:
+        """Return the current state of an order and its parcels."""
+        return view_of(order_id, order_events(self.store, order_id))
+
     def parcel(self, order_id: str, number: int) -> PickListEntry:
         """Return one parcel in any state, without personal data. Raises `CommandRefused` if it does not exist."""
-        view = view_of(order_id, order_events(self.store, order_id))
+        view = self.order(order_id)
         parcel = view.fulfillments.get(number)
         if parcel is None or parcel.created is None:
             raise CommandRefused(f"order {decode_id(order_id)} has no parcel {number}")

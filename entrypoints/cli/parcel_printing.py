@@ -78,7 +78,8 @@ def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
         cli.echo(f"skipped {item.order_id}{f'/{item.number}' if item.number else ''}: {item.reason}")
     if not batch.content:
         cli.echo(
-            "no file was written" + ("" if batch.skipped else ": the pick list is empty; name the orders to print")
+            "no file was written"
+            + ("" if batch.skipped else ": the pick list has nothing to print; name the orders to print")
         )
         return REFUSED  # a script must not go on to print an older file
     write_document(cli, batch.content, batch.media_type, file, default_name=kind)

@@ -95,12 +95,12 @@ class StoreMachine(RuleBasedStateMachine):
 
     def _draw_queue_changes(self, data: st.DataObject, due_times: dict[JobKey, float]) -> dict[str, Any]:
         keys = st.builds(self._key, st.sampled_from(ORDERS), st.sampled_from(STEPS), st.sampled_from([0, 1]))
-        wanted = data.draw(st.lists(keys, max_size=2, unique=True))
-        desired_jobs = [self._draw_desired_run(data, key, due_times) for key in wanted]
+        new_jobs = data.draw(st.lists(keys, max_size=2, unique=True))
+        desired_jobs = [self._draw_desired_run(data, key, due_times) for key in new_jobs]
         carried = [desired.key for desired in desired_jobs if desired.due is None and data.draw(st.booleans())]
         return {
             "settled": self._draw_dispositions(data),
-            "wanted": desired_jobs,
+            "new_jobs": desired_jobs,
             "carried": frozenset(carried),
             "dropped": data.draw(st.lists(keys, max_size=1)),
             "revived": data.draw(st.lists(keys, max_size=1)),

@@ -104,8 +104,8 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
         Edit(
             JOB_QUEUE,
-            "return [Run(_key(row[:4]), *row[4:8]) for row in rows]",
-            "return [Run(_key(row[:4]), _tried(row[:4]), *row[5:8]) for row in rows]",
+            "return [Job(_key(row[:4]), *row[4:8]) for row in rows]",
+            "return [Job(_key(row[:4]), _tried(row[:4]), *row[5:8]) for row in rows]",
         ),
         Edit(
             JOB_QUEUE,

@@ -3,7 +3,6 @@
 from contextlib import suppress
 
 from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.queries.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Redirect, RequestContext
@@ -19,7 +18,7 @@ def search(context: RequestContext) -> Redirect:
     text = context.request.form.get("search", "").strip()
     if not text:
         return Redirect("", "orders")
-    if parcel := find_parcel(context.services.runtime.queries.pick_list.store, text):
+    if parcel := context.services.runtime.queries.pick_list.scan(text):
         return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
     for spelling in dict.fromkeys((text, text.upper(), text.removeprefix("#"))):
         with suppress(CommandRefused):  # not a valid ID

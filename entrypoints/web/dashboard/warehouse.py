@@ -5,9 +5,7 @@ from typing import Any
 
 from orderwright.application.commands.parcels import MarkCollected, MarkReadyForPickup, ReportShortPick, ShipParcel
 from orderwright.application.commands.result import Status
-from orderwright.application.engine.order_runner import view_of
 from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.queries.order_detail import order_events
 from orderwright.application.queries.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.steps.picking import require_parcel
@@ -41,8 +39,7 @@ def index(context: RequestContext) -> Page:
 
 def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
     """Show a parcel and its next action. Scanning a packing slip opens this page."""
-    stored_id = parse_id(order_id)
-    view = view_of(stored_id, order_events(context.services.runtime.queries.pick_list.store, stored_id))
+    view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
     data = {
         "state": require_parcel(view, number),
         "parcel": _row(pick_list_entry(view, number, REDACTED)),

@@ -49,7 +49,7 @@ def test_stall_names_the_hung_worker(waiting: Runtime) -> None:
     store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
     stall = stalled_allocation.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
     assert stall is not None
-    assert "worker slow has 1 of them" in stall.why
+    assert "worker slow has claimed 1 of these orders" in stall.why
     assert sorted(stall.orders) == ["o1", "o2"]
 
 

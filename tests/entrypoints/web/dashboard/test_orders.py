@@ -164,6 +164,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
     assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == [
         "/create-return/o1",
         "/refund/o1",
+        "/warehouse/parcel/1/o1",
         "/resolve-parcel/1/o1",
     ]
     assert "email sent: parcel 1 shipped" in page
