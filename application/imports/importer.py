@@ -99,7 +99,8 @@ class Importer:
             for number, (_, converted, submission) in by_number.items()
             if (placed := imported.get(number))
             and not _is_from_other_shop(converted, placed)
-            and (placed.ordered_at, placed.total.amount) == (submission.ordered_at, submission.total)
+            and placed.ordered_at == submission.ordered_at
+            and (placed.ordered_at or placed.total.amount == submission.total)  # an edit can change the total
         }
 
     def _flag_unsubmitted(self, batch: ConvertedBatch) -> list[tuple[NumberedLine, ShopOrder]]:

@@ -55,9 +55,15 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
 
     user.click_link("Warehouse")
     user.click_button("Labels")
-    user.wait_for_text("PICKUP-1", "it is a store pickup")
-    user.click_link("Print the other 3")
     assert ["SAMPLE" in text for text in printed_pages(user, "Shipping labels")] == [True] * 3
+
+    user.visit("/warehouse")
+    for order_id in ("PICKUP-1", "#2026/7", "LÖF-1"):
+        user.browser.find_element(By.CSS_SELECTOR, f"[aria-label='Select parcel 1 of order {order_id}']").click()
+    user.click_button("Labels")
+    user.wait_for_text("PICKUP-1", "it is a store pickup")
+    user.click_link("Print the other 2")
+    user.wait_for_text("Shipping labels")
 
     scan(user, barcodes["PICKUP-1"])
     user.click_button("Ready for pickup")

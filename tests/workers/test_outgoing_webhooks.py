@@ -97,7 +97,7 @@ def test_order_events_arrive_signed_and_in_order(shop, webhooks):
     receiver, order_id, sku = webhooks.add("order.*", "parcel.*", "payment.*"), encode_id("#7/é"), encode_id("a+b")
     shop.receive(sku)
     shop.place_lines(order_id, OrderLine(number=1, sku=sku, quantity=2, amount=900, line_id="L1"))
-    drive(shop, lambda: shop.closed(order_id), shop.worker())
+    drive(shop, lambda: shop.closed(order_id), shop.worker(), wake_ready_jobs=True)
     webhooks.send()
     view, events = shop.view(order_id), receiver.events()
     data = {event["type"]: event["data"] for event in events}
@@ -146,7 +146,7 @@ def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop
     shop.place("A")
     for command in (HoldOrder("A", note="Test Customer called"), ReleaseOrder("A"), CancelOrder("A")):
         shop.handler.execute(command, actor="test")
-    drive(shop, lambda: shop.closed("A"), shop.worker())
+    drive(shop, lambda: shop.closed("A"), shop.worker(), wake_ready_jobs=True)
     webhooks.send()
     held, released, cancelled = (event["data"] for event in receiver.events())
     assert held == {"order_id": "A", "original_order_id": None, "reason": "OTHER", "holds": ["OTHER"]}
@@ -157,7 +157,7 @@ def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop
 def test_lost_parcel_and_refund_are_reported(shop, webhooks):
     shop.receive()
     shop.place_lines("A", OrderLine(number=1, sku="cup", quantity=1, amount=900))
-    drive(shop, lambda: shop.closed("A"), shop.worker())
+    drive(shop, lambda: shop.closed("A"), shop.worker(), wake_ready_jobs=True)
     receiver, at = webhooks.add("*"), shop.store.now()
     refund = {"payment": "p", "reference": "re_1", "amount": Money(amount=5, currency="EUR"), "at": at}
     append(shop, "A", "fulfillment-A+1", fulfillment.Undelivered(fate="lost", at=at))

@@ -89,6 +89,8 @@ def test_adding_a_prefix_does_not_import_an_order_again(submit):
     submit(shopify_rows())
     new = [row | {"Name": "#1052"} for row in shopify_rows({"Id": "78"})]
     assert submit(shopify_rows() + new, "--id-prefix b-", code=4) == {"refused": 1, "accepted": 1}
+    edited = shopify_rows({"Shipping": "5.95", "Total": "50.95"})
+    assert submit(edited, "--id-prefix b-", code=1) == {"refused": 1}
 
 
 def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, submit, tmp_path):
