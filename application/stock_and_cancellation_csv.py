@@ -80,7 +80,9 @@ class StockTable:
                 is_total = _TOTAL.fullmatch(label) or (not label and count > 1 and quantity == str(total))
                 is_footnote = not quantity and (not label or _FOOTNOTE.fullmatch(label))
                 if not (is_total or is_footnote):
-                    raise CommandRefused(f"{missing} is empty; fill it in (unmerge merged cells)", field=location)
+                    raise CommandRefused(
+                        f"{missing} is empty; fill it in, and unmerge any merged spreadsheet cells", field=location
+                    )
                 table.warn(f"{location} has no {missing} and was skipped as a total or footnote")
                 continue
             units = parse_units(quantity, self.column, location, signed=self.signed)
@@ -179,15 +181,16 @@ def _lines(row: Row) -> list[tuple[int, int]]:
         line, quantity = (parse_units(row.cells[name] or "0", name, row.location) for name in ("line", "quantity"))
         if not (line and quantity):
             raise CommandRefused(
-                "line and quantity must both be positive integers, or both be empty", field=row.location
+                "the `line` and `quantity` columns must both be positive integers, or both be empty", field=row.location
             )
         return [(line, quantity)]
     if unknown := [
         repr(name[:40]) for name in row.unrecognized if not _ORDER_DETAILS.fullmatch(normalize_header(name))
     ]:
         raise CommandRefused(
-            f"this would cancel the whole order, ignoring the unrecognized columns {', '.join(unknown[:10])}; "
-            "remove them, or select units with the columns line and quantity",
+            "this row would cancel the whole order, ignoring the unrecognized columns "
+            f"{', '.join(unknown[:10])}; remove those columns, or select units with the columns `line` and "
+            "`quantity`",
             field=row.location,
         )
     return []
@@ -199,4 +202,4 @@ def _reason(text: str, location: str) -> CancelReason | None:
     try:
         return CancelReason(text.lower())
     except ValueError:
-        raise CommandRefused(f"reason must be one of {', '.join(CancelReason)}", field=location) from None
+        raise CommandRefused(f"the reason must be one of {', '.join(CancelReason)}", field=location) from None

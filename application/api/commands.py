@@ -128,8 +128,8 @@ def _check_warehouses(command: Command, configured: Sequence[str]) -> None:
     for part in command.parts() if isinstance(command, StockBatchCommand) else [command]:
         if configured and isinstance(part, StockCommand) and part.quantity > 0 and part.warehouse not in configured:
             raise CommandRefused(
-                f"{part.warehouse!r} is not in the warehouses setting ({', '.join(configured)}), so its stock could "
-                "not ship; correct the ID or add the warehouse to the setting",
+                f"{part.warehouse!r} is not in the `warehouses` setting ({', '.join(configured)}), so no "
+                "order could ship from that warehouse; correct the ID or add the warehouse to the setting",
                 field="warehouse",
             )
 

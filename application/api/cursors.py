@@ -34,7 +34,9 @@ class Paginator:
         except (ValueError, msgspec.DecodeError):
             checksum, key = -1, None
         if checksum != self._checksum:
-            raise CommandRefused("must be the next_cursor of a request with the same filters", field="cursor")
+            raise CommandRefused(
+                "must be the `next_cursor` value from an earlier request with the same filters", field="cursor"
+            )
         return key
 
     def page(

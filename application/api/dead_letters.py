@@ -71,7 +71,9 @@ def resolve_dead_letter(
     `reference` is the service's ID of the result. `captured` means that the checkout captured the payment at once.
     """
     if not happened and (reference or captured):
-        raise CommandRefused("omit reference and captured if the call did not take effect", field="happened")
+        raise CommandRefused(
+            "omit `reference` and `captured` if the call to the external service did not take effect", field="happened"
+        )
     manager, operator = context.backend.dead_letters(), Operator(by=context.actor, reason=reason)
     return _result(context, manager.resolve(dead_letter_id, happened, reference.strip(), operator, taken=captured))
 

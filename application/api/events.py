@@ -28,7 +28,10 @@ class FeedEvent(Struct, frozen=True, kw_only=True):
 
     def to_envelope(self) -> Envelope[Any]:
         if self.type not in EVENT_TYPES:
-            raise Misconfigured(f"this client does not know the event type {self.type}; upgrade it or pass `types`")
+            raise Misconfigured(
+                f"this client does not know the event type {self.type}; upgrade the client, or pass `types` to "
+                "read only the event types that it knows"
+            )
         event = json.decode(json.encode(self.event), type=EVENT_TYPES[self.type])
         return Envelope(self.position, self.recorded_at, event, self.order_id, self.parcel, self.warehouse, self.sku)
 

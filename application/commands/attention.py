@@ -99,4 +99,4 @@ def _find(items: Sequence[Item], key: str, noun: str) -> Item:
         if item.key == key:
             return item
     current = ", ".join(f"{item.key} ({item.tag})" for item in items) or "none"
-    raise CommandRefused(f"the order has no {noun} {key!r}; it has {current}", field="item")
+    raise CommandRefused(f"the order has no {noun} {key!r}; available items: {current}", field="item")

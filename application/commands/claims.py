@@ -64,11 +64,14 @@ class ResolveParcel(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number, problem = self._parcel(view), self._problem(view)
         if not (available := eligibility.claimable_units(view, number)):
-            raise CommandRefused(f"all units of parcel {number} are already resolved or part of a return")
+            raise CommandRefused(
+                f"all units of parcel {number} are already resolved (for example, refunded or reshipped) or "
+                "part of a return"
+            )
         if self.restock and problem is ParcelProblem.LOST:
             raise CommandRefused(
-                "lost goods cannot be restocked; resolve the parcel without restocking, and receive its return if the "
-                "goods are found",
+                "lost goods cannot be restocked; refund or reship the parcel without restocking, and run "
+                "`orderwright returns receive` if the goods are found later",
                 field="restock",
             )
         claim = returns.ClaimOpened(
@@ -122,7 +125,8 @@ class ResolveParcel(SettlingCommand):
         if problem := self.problem or view.fulfillments[self._parcel(view)].undelivered:
             return ParcelProblem(problem)
         raise CommandRefused(
-            f"the carrier reported no problem with this parcel; specify one of {', '.join(ParcelProblem)}",
+            "the carrier reported no problem with this parcel; specify what happened to it, as one of "
+            f"{', '.join(ParcelProblem)}",
             field="problem",
         )
 
@@ -160,8 +164,8 @@ class ResolveCancelledReplacement(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not (owed := eligibility.cancelled_replacement_units(view)):
             raise CommandRefused(
-                f"order {self.order_id} has no cancelled replacement units to resolve; specify the replacement's "
-                "order ID, after a worker has completed its cancellation"
+                f"order {self.order_id} has no cancelled replacement units to resolve; use the ID of the "
+                "cancelled replacement order, and wait until a worker has completed the cancellation"
             )
         claim = returns.ClaimOpened(
             number=self._number(view),

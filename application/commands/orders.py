@@ -207,7 +207,7 @@ def with_address(view: OrderView, address: Address, context: CommandContext) -> 
     person = key_store.decrypt_person(require_placed(view).person)
     if person is None:
         raise CommandRefused(
-            "the personal data of this order were erased (GDPR erasure), so its address cannot be changed"
+            "the personal data of this order was erased (GDPR erasure), so its address cannot be changed"
         )
     if person.ship_to == address:
         return None
@@ -219,7 +219,7 @@ def _key_store(context: CommandContext) -> KeyStore:
     if context.key_store is None:
         raise Misconfigured(
             "cannot encrypt the new shipping address because no encryption key store is configured; pass "
-            "key_store when you create the CommandHandler"
+            "`key_store` when you create the CommandHandler"
         )
     return context.key_store
 

@@ -84,7 +84,9 @@ class ShipParcel(_WarehouseReport):
         names = {"tracking": (self.tracking or "").strip(), "carrier": (self.carrier or "").strip()}
         for name, text in names.items():
             if text and not _NAME.fullmatch(text):
-                raise CommandRefused("must be at most 64 letters, digits, spaces and . _ / -", field=name)
+                raise CommandRefused(
+                    "must be at most 64 letters, digits, spaces, dots, underscores, slashes or hyphens", field=name
+                )
         return {**super().validate(), **names, "lines": checked_lines(self.lines)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
@@ -249,8 +251,9 @@ class RecordDelivery(OrderCommand):
         recorded = "delivered" if parcel.delivered else parcel.undelivered
         if recorded and recorded != self.outcome.value:
             raise CommandRefused(
-                f"parcel {self.parcel} is already recorded as {recorded}, which cannot be changed; "
-                "use `parcels reship` or `parcels refund`, and `returns receive` for goods that come back"
+                f"parcel {self.parcel} is already recorded as {recorded}, which cannot be changed; to "
+                "compensate the customer, use `parcels reship` or `parcels refund`; to record goods that "
+                "come back, use `returns receive`"
             )
         if self.outcome is DeliveryOutcome.DELIVERED:
             return on_fulfillment(view, self.parcel, fulfillments.RecordDelivered(at=context.now))
@@ -291,13 +294,13 @@ class SetParcelDetails(_WarehouseReport):
 
     def validate(self) -> dict[str, object]:
         if self.weight_g is None and self.size_cm is None and not self.customs:
-            raise CommandRefused("enter a weight, a size or customs data")
+            raise CommandRefused("enter a weight, a size or customs data for the parcel")
         if self.weight_g is not None and positive(self.weight_g, "weight_g") > 10**7:
             raise CommandRefused(f"must be at most 10,000,000, not {self.weight_g}", field="weight_g")
         size = None if self.size_cm is None else tuple(self.size_cm)
         if size is not None and (len(size) != 3 or not all(type(n) in {int, float} and 0 < n <= 1000 for n in size)):
             raise CommandRefused(
-                "must be three lengths above 0 and up to 1000 cm (length, width and height)", field="size_cm"
+                "must be three lengths (length, width and height), each above 0 and at most 1000 cm", field="size_cm"
             )
         for entry in self.customs:
             if not re.fullmatch(HS_CODE_PATTERN, entry.hs_code):
@@ -307,7 +310,8 @@ class SetParcelDetails(_WarehouseReport):
             positive(entry.line, "customs")
             if type(entry.unit_value) is not int or not 0 <= entry.unit_value <= 10**12:
                 raise CommandRefused(
-                    "a customs value must be a whole number of minor units up to 10^12", field="customs"
+                    "a customs value must be a whole number of minor currency units (such as cents), at most 10^12",
+                    field="customs",
                 )
         return {**super().validate(), "size_cm": size, "customs": tuple(self.customs)}
 

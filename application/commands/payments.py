@@ -240,7 +240,10 @@ class SyncPayment(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not context.policy.sync_payments:
-            raise CommandRefused("the payment service cannot report a payment's state: see the setting sync_payments")
+            raise CommandRefused(
+                "payment synchronization is disabled; it needs the `sync_payments` setting and a payment "
+                "service that can report a payment's state"
+            )
         return on_payment(view, payments.RequestSync(reason="on request", at=context.now))
 
 

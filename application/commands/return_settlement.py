@@ -43,7 +43,7 @@ class SettlingCommand(OrderCommand):
         for required, names in _OPTIONS.items():
             for name in names:
                 if getattr(self, name) and resolution is not required:
-                    raise CommandRefused(f"applies only to the resolution '{required}'", field=name)
+                    raise CommandRefused(f"this option applies only to the resolution '{required}'", field=name)
         choice = self.earlier_refunds
         return {
             "resolution": resolution,
@@ -148,7 +148,10 @@ class SettlingCommand(OrderCommand):
 def require_address(view: OrderView, context: CommandContext, *, for_label: bool = False) -> None:
     """Refuse to ship to or from a customer whose personal data was erased."""
     if for_label and require_placed(view).country == NO_ADDRESS.country:
-        raise CommandRefused("this pickup order has no address; the customer must bring the goods back", field="label")
+        raise CommandRefused(
+            "this store pickup order has no address for a return label; the customer must bring the goods back",
+            field="label",
+        )
     if context.key_store and context.key_store.decrypt_person(require_placed(view).person) is None:
         raise CommandRefused(
             "the customer's personal data was erased, so there is no address for a replacement or a return label; "

@@ -85,8 +85,8 @@ class CreateReturn(OrderCommand):
         changes = on_returns(view, *commands)
         if late and not self.override_window:
             raise CommandRefused(
-                f"the return window of {window.days} days after delivery has ended for line {min(late)}; "
-                "staff can override the window",
+                f"the return window of {window.days} days after delivery has ended for order line "
+                f"{min(late)}; staff can override the window",
                 field="override_window",
             )
         return changes
@@ -275,7 +275,7 @@ class ReceiveReturn(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         restocked, written_off = self._split(view)
         if excess := by_line(as_units(self.damaged)) - by_line(written_off):
-            raise CommandRefused(f"line {min(excess)} has more damaged units than arriving units", field="damaged")
+            raise CommandRefused(f"line {min(excess)} has more damaged units than units received", field="damaged")
         receipt = returns.Receive(
             number=self.number,
             restocked=restocked,

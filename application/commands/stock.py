@@ -49,7 +49,7 @@ class ReceiveDelivery(StockBatchCommand):
                     totals[warehouse, sku] += positive(quantity, f"item {number}: quantity")
                 case _:
                     raise CommandRefused(
-                        "must be like ('MAIN', 'CUP', 5): warehouse ID, SKU and quantity",
+                        "must be a tuple of warehouse ID, SKU and quantity, such as ('MAIN', 'CUP', 5)",
                         field=f"item {number}",
                     )
         object.__setattr__(self, "items", tuple((*key, quantity) for key, quantity in totals.items()))
@@ -109,7 +109,7 @@ class AdjustStock(StockCommand):
     def __post_init__(self) -> None:
         super().__post_init__()
         if not self.reason.strip():
-            raise CommandRefused("is required for a stock adjustment", field="reason")
+            raise CommandRefused("a reason is required for a stock adjustment", field="reason")
         object.__setattr__(self, "reason", parse_note(self.reason.strip(), "reason"))
 
     def to_domain(self, actor: str, now: datetime) -> stocks.StockCommand:

@@ -202,7 +202,10 @@ class DeadLetterManager:
         _validate_reason(operator)
         record = self.get(dead_letter_id)
         if record.run is not None:
-            raise CommandRefused("a failed job has no message to edit; correct the order, then retry the dead letter")
+            raise CommandRefused(
+                "this dead letter holds a failed job, which has no message to edit; correct the order, then "
+                "retry the dead letter"
+            )
         if record.state is not DeadLetterState.OPEN:
             raise CommandRefused(_not_open_message(record))
         self.messages.validate(replace(record, body=body, size=len(body), original_of=record.id))
@@ -282,8 +285,8 @@ class DeadLetterManager:
         """Return the job, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
             raise CommandRefused(
-                "this dead letter holds a queue message, not a failed job, and a message cannot be resolved; "
-                "retry, edit or discard it"
+                "only a failed job can be resolved, but this dead letter holds a queue message; retry, "
+                "edit or discard it"
             )
         if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
             raise CommandRefused(_not_open_message(record))

@@ -55,11 +55,14 @@ class MessageRetrier:
         if record.body is None or not record.has_full_body:
             stored = len(record.body or b"")
             raise CommandRefused(
-                f"only {stored} of {record.size} message bytes were kept: resubmit it and discard this dead letter"
+                f"cannot retry the message, because only {stored} of {record.size} message bytes were "
+                "kept: resubmit the original message and discard this dead letter"
             )
         is_webhook = record.origin == WEBHOOK_QUEUE and record.message_id.isdecimal()
         if record.origin not in self.queues and not is_webhook:
-            raise CommandRefused(f"the message came from {record.origin!a}, which is not an Orderwright queue")
+            raise CommandRefused(
+                f"the message came from {record.origin!a}, which is not an Orderwright queue, so it cannot be retried"
+            )
         return Outbound(
             queue=record.origin,
             body=record.body,

@@ -56,7 +56,7 @@ def examine(checks: Checks) -> Iterator[Finding]:
     yield from server
     if any(finding.state == "fail" and finding.check == "database" for finding in server):
         return
-    schema = list(_run_check("migrations", checks.migrations, "orderwright migrate up"))
+    schema = list(_run_check("migrations", checks.migrations, "apply the migrations with `orderwright migrate up`"))
     yield from schema
     if any(finding.state == "fail" for finding in schema):
         return

@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from orderwright.application.breakers.operator_actions import BreakerView
 
 MIN_WAIT_S = 5.0
-_ADD_WORKERS = "add workers; if the workers' CPUs are idle, check PostgreSQL's load and raise the in_flight setting"
+_ADD_WORKERS = "add workers; if the workers' CPUs are idle, check PostgreSQL's load and raise the `in_flight` setting"
 _CAUSES: Mapping[LimitCause, tuple[str, str]] = {
     "setting": (
         "the call_threads setting keeps that limit constant",
-        "raise call_threads, or unset it so that workers adjust the number of concurrent calls automatically",
+        "raise `call_threads`, or unset it so that workers adjust the number of concurrent calls automatically",
     ),
     "ceiling": ("the service's adapter supports no higher limit", "add workers, if the service accepts more calls"),
     "growing": ("the workers are raising the limit", "check again in a minute"),
@@ -78,7 +78,7 @@ def _restriction(step: StepQueueStats, breakers: Sequence["BreakerView"], live: 
         return Bottleneck(f"the {step.step} step is paused", "to resume the step, remove it from the `paused` setting")
     if any(breaker.dependency == service and breaker.state is not State.CLOSED for breaker in breakers):
         return Bottleneck(
-            f"the {service} service: its circuit breaker restricts calls", "run orderwright breakers list"
+            f"the {service} service: its circuit breaker restricts calls", "run `orderwright breakers list` for details"
         )
     if service in live.rates:
         why = f"the {service} service: rates.{service} allows {live.rates[service]:g} jobs per second"

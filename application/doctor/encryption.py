@@ -34,7 +34,7 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
             check="master key",
             state="warn",
             why="personal data is encrypted with the public development key",
-            fix="generate a key with orderwright customers master-key, save it in a file and set "
+            fix="generate a key with `orderwright customers master-key`, save it in a file and set "
             f"ORDERWRIGHT_MASTER_KEY_FILE to that file's path ({DOCS})",
         )
     elif outdated_keys:
@@ -42,7 +42,7 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
             check="master key",
             state="warn",
             why="some customers' encryption keys are still encrypted with a previous master key",
-            fix="orderwright customers rewrap",
+            fix="re-encrypt them with the current master key: run `orderwright customers rewrap`",
         )
     else:
         yield Finding(
@@ -55,7 +55,10 @@ def plain_text(*, found: bool) -> Iterator[Finding]:
     if found:
         why = "orders or dead letters from an earlier release contain unencrypted personal data"
         yield Finding(
-            check="personal data", state="warn", why=why, fix="orderwright customers encrypt, as the database owner"
+            check="personal data",
+            state="warn",
+            why=why,
+            fix="run `orderwright customers encrypt` as the database owner",
         )
     else:
         yield Finding(check="personal data", state="ok", why="encrypted")

@@ -30,7 +30,8 @@ def check_cluster(cluster: ClusterStatus) -> Iterator[Finding]:
             check=CHECK,
             state="warn",
             why=why,
-            fix="start the unreachable etcd member or check its log: etcdctl endpoint status",
+            fix="start the unreachable etcd member or check its log; `etcdctl endpoint status` shows the "
+            "state of a member",
         )
     else:
         yield Finding(check=CHECK, state="ok", why=f"{_reachability(cluster)}, {_describe(cluster)}")
@@ -81,10 +82,15 @@ def _leader(member: MemberStatus, members: list[MemberStatus]) -> str:
 def _alarms(cluster: ClusterStatus) -> Iterator[Finding]:
     if cluster.alarms is None:
         why = "cannot read the etcd cluster's alarms"
-        yield Finding(check="etcd alarms", state="warn", why=why, fix="etcdctl alarm list, as root")
+        yield Finding(check="etcd alarms", state="warn", why=why, fix="run `etcdctl alarm list` as the etcd root user")
     elif cluster.alarms:
         why = f"the cluster has raised {', '.join(cluster.alarms)}: it rejects writes and new leases"
-        yield Finding(check="etcd alarms", state="fail", why=why, fix=f"etcdctl alarm list; see {DOCS}")
+        yield Finding(
+            check="etcd alarms",
+            state="fail",
+            why=why,
+            fix=f"list the alarms with `etcdctl alarm list`, then see {DOCS}",
+        )
 
 
 def epochs(status: EpochStatus | None) -> Iterator[Finding]:
@@ -113,7 +119,7 @@ def check_epochs(status: EpochStatus) -> Finding:
 def _rolled_back(detail: str, status: EpochStatus) -> Finding:
     why = f"{detail}, but PostgreSQL has recorded epoch {status.fenced}: the cluster was wiped or rolled back"
     fix = (
-        "leases recover automatically; to recover the settings stored in etcd: orderwright settings "
-        "restore --reason ..."
+        "leases recover automatically; to recover the settings stored in etcd, run `orderwright settings "
+        "restore --reason ...`"
     )
     return Finding(check="etcd epochs", state="warn", why=why, fix=fix)

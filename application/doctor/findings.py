@@ -6,19 +6,45 @@ from typing import Literal
 State = Literal["ok", "warn", "fail"]
 
 _TITLES = {
+    "append-only": "append-only events",
+    "audit": "missing jobs",
+    "dead messages": "unreadable messages",
     "discarded letters": "discarded dead letters",
     "event rights": "event privileges",
     "held money": "open authorizations",
     "hints": "incoming webhooks",
     "oldest run": "oldest job",
+    "order rows": "order read model",
     "orphans": "orphaned jobs",
     "parcels under way": "parcels in transit",
+    "planning": "stock allocation",
+    "pooler": "connection pooler",
     "promises": "guarantees",
+    "provider events": "payment provider events",
     "sent anyway": "shipped after cancellation",
     "sent, not paid": "shipped, not paid",
+    "streams": "event streams",
     "work": "jobs",
     "work list": "job queue",
 }
+
+_GUARANTEE_TITLES = {
+    "P3": "no lost jobs",
+    "P4": "valid events",
+    "P5": "no lost orders",
+    "P11": "consistent stock",
+    "P12": "no funds left on hold",
+    "P15": "no gaps in event streams",
+    "P16": "readers get every event",
+    "P19": "correct read models",
+    "P26": "no stuck orders",
+    "P41": "immutable events",
+}
+
+
+def guarantee_title(guarantee_id: str) -> str:
+    """Return the display name of a reliability guarantee. JSON output uses the ID instead."""
+    return _GUARANTEE_TITLES.get(guarantee_id, guarantee_id)
 
 
 def check_title(check: str) -> str:
@@ -28,7 +54,7 @@ def check_title(check: str) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """The result of one check. `fix` is the remedy; `promise` is the ID of a guarantee in docs/reliability.md."""
+    """The result of one check. `fix` is the remedy; `promise` is the ID of the guarantee that it checks."""
 
     check: str
     state: State

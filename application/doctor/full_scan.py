@@ -71,7 +71,7 @@ def _streams(broken: Sequence[str]) -> Finding:
         why = f"event versions are missing or duplicated in {', '.join(map(decode_id, broken))}"
         fix = "the events table was modified manually: restore it from a backup"
         return Finding(check="streams", state="fail", why=why, fix=fix, promise="P15")
-    return Finding(check="streams", state="ok", why="no stream has gaps in its versions", promise="P15")
+    return Finding(check="streams", state="ok", why="no event stream has gaps in its version numbers", promise="P15")
 
 
 def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
@@ -80,7 +80,10 @@ def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
         number, parcels = next(iter(shared.items()))
         why = f"the carrier issued tracking number {number} for {' and '.join(map(decode_id, parcels))}"
         order_id = shell_quote_id(parcels[-1].partition("+")[0])
-        fix = f"orderwright orders hold {order_id}, and ask the carrier which parcel has this number"
+        fix = (
+            f"put the order on hold with `orderwright orders hold {order_id}`, and ask the carrier which "
+            "parcel has this number"
+        )
         return Finding(check="tracking numbers", state="warn", why=why, fix=fix)
     return Finding(check="tracking numbers", state="ok", why="no duplicates")
 
@@ -92,14 +95,16 @@ def _stock(store: EventReader, on_progress: Progress) -> Finding:
             f"stock records and orders have {1 + sum(1 for _ in differences)} differences, the first: "
             f"{first.kind} {first.subject}"
         )
-        return Finding(check="stock", state="fail", why=why, fix="orderwright reconcile", promise="P11")
+        return Finding(
+            check="stock", state="fail", why=why, fix="list the differences with `orderwright reconcile`", promise="P11"
+        )
     return Finding(check="stock", state="ok", why="all stock allocations match their parcels", promise="P11")
 
 
 def _read_models(differences: Sequence[Difference]) -> Finding:
     if differences:
         names = ", ".join(sorted({difference.projection for difference in differences}))
-        fix = f"orderwright replay {names.replace(',', '')}"
+        fix = f"rebuild the read models with `orderwright replay {names.replace(',', '')}`"
         return Finding(
             check="read models",
             state="fail",

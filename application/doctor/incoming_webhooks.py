@@ -18,15 +18,27 @@ def examine(inbox: InboxStatus) -> Iterator[Finding]:
     stats = inbox.counts()
     if stats.polling_fails_since:
         why = f"polling the payment provider's events has failed since {stats.polling_fails_since:%Y-%m-%d %H:%M} UTC"
-        yield Finding(check="provider events", state="warn", why=why, fix="check the worker's log and the API key")
+        yield Finding(
+            check="provider events",
+            state="warn",
+            why=why,
+            fix="check the worker's log and the payment provider's API key",
+        )
     if stats.newest is None:
         return
     if stats.waiting:
         why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.error}' if stats.error else ''}"
-        yield Finding(check="hints", state="warn", why=why, fix="orderwright web --serve webhooks, and check its log")
+        yield Finding(
+            check="hints",
+            state="warn",
+            why=why,
+            fix="make sure that `orderwright web --serve webhooks` is running, and check its log",
+        )
     elif stats.abandoned:
         why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
-        yield Finding(check="hints", state="warn", why=why, fix="review these events at the service that sent them")
+        yield Finding(
+            check="hints", state="warn", why=why, fix="review the failed webhooks at the service that sent them"
+        )
     else:
-        why = f"{stats.received} in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
+        why = f"{stats.received} webhook(s) received in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
         yield Finding(check="hints", state="ok", why=why)

@@ -56,7 +56,7 @@ def _gateway(health: ServiceProbe, url: str | None) -> Finding:
         return Finding(
             check="gateway",
             state="warn",
-            why="gateway_url is not set, so no worker can start with this configuration",
+            why="the setting gateway_url is not set, so no worker can start with this configuration",
             fix="set ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
         )
     error = health.gateway_error()
@@ -88,7 +88,11 @@ def database(
     yield from _pooler(pooler())
     for name, value in server.durability(durable_storage=durable_storage).items():
         state: State = "fail" if value == "off" else "ok"
-        fix = f"ALTER SYSTEM SET {name} = on; SELECT pg_reload_conf();" if value == "off" else ""
+        fix = (
+            f"turn the setting on in PostgreSQL with `ALTER SYSTEM SET {name} = on; SELECT pg_reload_conf();`"
+            if value == "off"
+            else ""
+        )
         yield Finding(check=name, state=state, why=value, fix=fix, promise="P5")
 
 
@@ -136,7 +140,7 @@ def migrations(pending: Sequence[str], diagnosis: ServerDiagnosis) -> Iterator[F
             check="migrations",
             state="fail",
             why=f"the database lacks {summarize_migrations(pending)}",
-            fix="orderwright migrate up",
+            fix="apply the migrations with `orderwright migrate up`",
         )
         return
     yield Finding(check="migrations", state="ok", why="up to date")
@@ -157,12 +161,14 @@ def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
         yield Finding(check="broker", state="warn", why=f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
         why = f"{kind}: {len(missing)} queues do not exist yet; the first process to start creates them"
-        yield Finding(check="broker", state="warn", why=why, fix="orderwright relay")
+        yield Finding(check="broker", state="warn", why=why, fix="start a process, such as `orderwright relay`")
     else:
         yield Finding(check="broker", state="ok", why=f"{kind}: {len(depths)} queues, {waiting} messages")
     if depths[DEAD_QUEUE]:
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
-        yield Finding(check="dead messages", state="warn", why=why, fix="orderwright dlq-consumer")
+        yield Finding(
+            check="dead messages", state="warn", why=why, fix="start `orderwright dlq-consumer` to store them"
+        )
 
 
 def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
@@ -175,7 +181,7 @@ def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
             check="broker user",
             state="warn",
             why=why,
-            fix="create one broker user per process type: orderwright broker definitions --passwords",
+            fix="create one broker user per process type with `orderwright broker definitions --passwords FILE`",
         )
 
 
@@ -194,12 +200,13 @@ def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Itera
                 f"at position {status.barrier}"
             )
             fix = (
-                f"orderwright projector; to abort: orderwright projections partition {status.partitions} {status.name}"
+                "make sure that `orderwright projector` is running; to cancel the change, run "
+                f"`orderwright projections partition {status.partitions} {status.name}`"
             )
             yield Finding(check=name, state="warn", why=why, fix=fix)
         elif status.lag_s > MAX_LAG_S:
             why = f"{status.lag_events} events and {status.lag_s:.0f} s behind"
-            yield Finding(check=name, state="warn", why=why, fix="orderwright projector")
+            yield Finding(check=name, state="warn", why=why, fix="make sure that `orderwright projector` is running")
         else:
             yield Finding(
                 check=name,
@@ -210,7 +217,7 @@ def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Itera
 
 def _fix_for_stopped(status: ProjectionStatus) -> str:
     if status.built_in:
-        return f"orderwright replay {status.name}"
+        return f"rebuild the read model with `orderwright replay {status.name}`"
     if status.traceback:
         return f"fix the handler and restart the projector; see `orderwright projections status {status.name}`"
     return f"restart the projector with version {status.version} of {status.name}"

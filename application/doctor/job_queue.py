@@ -44,7 +44,12 @@ def _backlog(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator
     yield Finding(check="work list", state="ok", why=why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:
         why = f"the oldest job has been due for {jobs.oldest_due_s:.0f} s"
-        yield Finding(check="oldest run", state="warn", why=why, fix="orderwright worker")
+        yield Finding(check="oldest run", state="warn", why=why, fix="start a worker with `orderwright worker`")
     if jobs.orphans:
         why = f"{jobs.orphans} jobs are claimed by workers that are no longer running"
-        yield Finding(check="orphans", state="warn", why=why, fix="orderwright relay")
+        yield Finding(
+            check="orphans",
+            state="warn",
+            why=why,
+            fix="start `orderwright relay`, which returns these jobs to the queue",
+        )

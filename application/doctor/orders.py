@@ -50,7 +50,7 @@ def audit_all(
 
 
 def _missing_jobs(check: str, lost: Sequence[StuckOrder], *, promise: str) -> Finding:
-    fix = "orderwright jobs audit, then orderwright jobs rebuild"
+    fix = "list the missing jobs with `orderwright jobs audit`, then recreate them with `orderwright jobs rebuild`"
     return Finding(
         check=check,
         state="fail",
@@ -74,8 +74,8 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
     )
     why = f"no recent tracking update for {listed}" + (" and more" if len(silent) > MAX_LISTED else "")
     fix = (
-        f"ask the carrier, then orderwright orders parcel {shell_quote_id(order_id)} {number} "
-        "lost, returned or delivered"
+        "ask the carrier, then record the answer with `orderwright orders parcel "
+        f"{shell_quote_id(order_id)} {number} lost` (or `returned` or `delivered`)"
     )
     return Finding(check="parcels under way", state="warn", why=why, fix=fix)
 
@@ -86,7 +86,7 @@ def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
         check="late parcels",
         state="warn",
         why=why,
-        fix="orderwright parcels list (with --ready for uncollected store pickups)",
+        fix="list the waiting parcels with `orderwright parcels list` (add --ready for uncollected store pickups)",
     )
 
 
@@ -101,7 +101,10 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
     owed = [order for order in held if not order.refused]
     if owed:
         why = f"funds are still authorized for closed orders: {_format_orders([order.order_id for order in owed])}"
-        fix = f"orderwright orders show {shell_quote_id(owed[0].order_id)}, then void the authorization at the gateway"
+        fix = (
+            f"find the payment with `orderwright orders show {shell_quote_id(owed[0].order_id)}`, then void "
+            "the authorization at the gateway"
+        )
         return Finding(check="held money", state="fail", why=why, fix=fix, promise="P12")
     if held:
         why = (
@@ -109,4 +112,6 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
             f"it expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
         )
         return Finding(check="held money", state="warn", why=why, fix="contact the payment provider", promise="P12")
-    return Finding(check="held money", state="ok", why="no closed order has an open authorization", promise="P12")
+    return Finding(
+        check="held money", state="ok", why="no closed order has an open payment authorization", promise="P12"
+    )

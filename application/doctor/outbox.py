@@ -22,5 +22,5 @@ def examine(outbox: "Outbox | None") -> Iterator[Finding]:
         yield Finding(check="outbox", state="ok", why=why)
     else:
         why += f"; the oldest has waited {age.total_seconds():.0f} s"
-        fix = "run `orderwright intake` with outbox_url set, and check its log and the setting intake_open"
+        fix = "run `orderwright intake` with `outbox_url` set, and check its log and the `intake_open` setting"
         yield Finding(check="outbox", state="fail", why=why, fix=fix)

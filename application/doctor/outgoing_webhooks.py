@@ -23,11 +23,11 @@ def _problem(endpoint: EndpointStatus) -> tuple[str, str] | None:
     """Return an endpoint's problem and its fix."""
     if not endpoint.enabled and endpoint.last_error == "HTTP 410":
         why = f"endpoint {endpoint.id} was disabled because it responded with HTTP 410"
-        return why, f"orderwright webhooks enable {endpoint.id}, or remove the endpoint"
+        return why, f"enable the endpoint with `orderwright webhooks enable {endpoint.id}`, or remove the endpoint"
     if not endpoint.enabled or endpoint.lag_s < MAX_LAG_S:
         return None
     why = f"endpoint {endpoint.id} is {endpoint.lag_s / 60:.0f} minutes behind"
-    inspect = f"orderwright webhooks deliveries {endpoint.id} --state pending"
+    inspect = f"list the pending webhooks with `orderwright webhooks deliveries {endpoint.id} --state pending`"
     if endpoint.last_error:
         return f"{why} ({endpoint.last_error})", inspect
-    return why, f"check that orderwright webhook-sender is running, then run {inspect}"
+    return why, f"check that `orderwright webhook-sender` is running, then {inspect}"

@@ -35,7 +35,7 @@ def _append_only(*, guarded: bool) -> Finding:
         check="append-only",
         state="fail",
         why="the trigger that makes events append-only is missing or disabled",
-        fix="ALTER TABLE events ENABLE TRIGGER events_are_for_ever;",
+        fix="enable the trigger in PostgreSQL with `ALTER TABLE events ENABLE TRIGGER events_are_for_ever;`",
         promise="P41",
     )
 
@@ -45,7 +45,10 @@ def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
     if unrestricted:
         logins = "; ".join(f"{name} ({', '.join(uses)})" for name, uses in unrestricted.items())
         why = f"these logins have privileges to modify events: {logins}"
-        fix = "give each process type its own database login: orderwright migrate grants (docs/operations/postgres.md)"
+        fix = (
+            "give each process type its own database login with `orderwright migrate grants` "
+            "(docs/operations/postgres.md)"
+        )
         return Finding(check="event rights", state="warn", why=why, fix=fix, promise="P41")
     why = "connected logins can append events but not modify them"
     return Finding(check="event rights", state="ok", why=why, promise="P41")
@@ -66,7 +69,10 @@ def _prepared_transactions(load: ServerLoad) -> Finding:
     """Report prepared transactions. An abandoned one blocks all readers of the global event log."""
     if load.prepared:
         why = f"{load.prepared} prepared transactions are open and may block all projections"
-        fix = "SELECT gid FROM pg_prepared_xacts; then COMMIT or ROLLBACK PREPARED"
+        fix = (
+            "list them with `SELECT gid FROM pg_prepared_xacts;`, then end each with `COMMIT PREPARED` or "
+            "`ROLLBACK PREPARED`"
+        )
         return Finding(check="prepared transactions", state="warn", why=why, fix=fix, promise="P16")
     return Finding(check="prepared transactions", state="ok", why="none", promise="P16")
 
@@ -77,7 +83,7 @@ def _long_transactions(load: ServerLoad) -> Finding:
             f"a transaction has been open for {load.oldest_transaction_s:.0f} s ({load.oldest_application}); "
             "vacuum cannot remove dead rows"
         )
-        fix = f"SELECT pg_terminate_backend({load.oldest_pid});"
+        fix = f"end that database session with `SELECT pg_terminate_backend({load.oldest_pid});`"
         return Finding(check="long transactions", state="warn", why=why, fix=fix)
     return Finding(
         check="long transactions",
@@ -87,7 +93,7 @@ def _long_transactions(load: ServerLoad) -> Finding:
 
 
 def _connections(load: ServerLoad) -> Finding:
-    why = f"{load.connections} of {load.max_connections}"
+    why = f"{load.connections} of {load.max_connections} connections are in use"
     if load.connections > MAX_CONNECTION_USAGE * load.max_connections:
         fix = "raise max_connections, or run fewer processes"
         return Finding(check="connections", state="warn", why=why, fix=fix)

@@ -40,7 +40,7 @@ def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
         effective = live.effective(current)
     except CommandRefused as error:
         why = f"settings version {current.version} is not supported by this release: {error.reason}"
-        fix = "upgrade, or orderwright settings rollback VERSION --reason ..."
+        fix = "upgrade Orderwright, or run `orderwright settings rollback VERSION --reason ...`"
         yield Finding(check="settings", state="fail", why=why, fix=fix)
         return
     yield from _pauses(effective, editor.origins(current))
@@ -59,7 +59,7 @@ def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool)
         )
         path = cached.path
         fix = (
-            "orderwright settings restore --reason ..."
+            "restore the settings with `orderwright settings restore --reason ...`"
             if uses_etcd
             else f"reapply the lost changes until the stored version is newer than this host's, or remove {path} "
             "(the cached settings) and restart Orderwright"
@@ -70,11 +70,11 @@ def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool)
 def _pauses(effective: EffectiveSettings, origins: dict[str, Change]) -> Iterator[Finding]:
     if effective.paused:
         why = f"{', '.join(sorted(effective.paused))}: paused {_attribution(origins['paused'])}"
-        fix = "orderwright settings unset paused --reason ..."
+        fix = "resume the steps with `orderwright settings unset paused --reason ...`"
         yield Finding(check="paused steps", state="warn", why=why, fix=fix)
     if not effective.intake_open:
         why = f"not accepting new orders: closed {_attribution(origins['intake_open'])}"
-        fix = "orderwright settings unset intake_open --reason ..."
+        fix = "accept orders again with `orderwright settings unset intake_open --reason ...`"
         yield Finding(check="intake", state="warn", why=why, fix=fix)
 
 

@@ -29,7 +29,9 @@ def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> I
     Other checks miss a stall: allocation has no circuit breaker, and a claimed job is never reported as overdue.
     """
     if stalled := find_stall(diagnosis, live):
-        yield Finding(check="planning", state="warn", why=stalled.why, fix=stalled.fix)
+        is_command = stalled.fix.startswith(("orderwright ", "SELECT "))
+        fix = f"run `{stalled.fix}`" if is_command else stalled.fix
+        yield Finding(check="planning", state="warn", why=stalled.why, fix=fix)
     else:
         yield Finding(check="planning", state="ok", why="stock allocation is not stalled")
 

@@ -19,9 +19,9 @@ def examine(stock: Snapshots) -> Finding:
     """Replay every stock stream that has a snapshot and report the first mismatch."""
     if stream := next(_mismatched_streams(stock), None):
         why = f"the snapshot of {stream} does not match its events"
-        fix = "TRUNCATE stock_snapshots; then restart the workers, which rebuild the snapshots"
+        fix = "run `TRUNCATE stock_snapshots;` in PostgreSQL, then restart the workers, which rebuild the snapshots"
         return Finding(check="stock snapshots", state="fail", why=why, fix=fix, promise="P11")
-    return Finding(check="stock snapshots", state="ok", why="all snapshots match their events", promise="P11")
+    return Finding(check="stock snapshots", state="ok", why="all stock snapshots match their events", promise="P11")
 
 
 def _mismatched_streams(stock: Snapshots) -> Iterator[str]:

@@ -102,7 +102,9 @@ def _name_key(name: str) -> str:
 
 def _postal_code(text: str, country: str) -> str:
     if SCIENTIFIC_NOTATION.fullmatch(text):
-        raise CommandRefused("was rounded by a spreadsheet; import that column as text", field="ship_to.postal_code")
+        raise CommandRefused(
+            "the postal code was rounded by a spreadsheet; import that column as text", field="ship_to.postal_code"
+        )
     if not (match := _NUMERIC_POSTAL_CODE.fullmatch(text)):
         return text
     digits = match[1].replace(",", "")

@@ -66,7 +66,9 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
     location = f"line {document.number}"
     if document.raw is None:
         raise CommandRefused(
-            f"is not a JSON object of at most {MAX_ORDER_BYTES} bytes; use an array or JSON Lines", field=location
+            f"this entry is not a JSON object of at most {MAX_ORDER_BYTES} bytes; write the orders as a "
+            "JSON array or as JSON Lines",
+            field=location,
         )
     try:
         for index, order in enumerate(unwrap_orders(orjson.loads(document.raw.decode()))):
@@ -79,14 +81,16 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
                 content,
             )
     except UnicodeDecodeError:
-        raise CommandRefused("is not UTF-8; pass its encoding, such as --encoding cp1252", field=location) from None
+        raise CommandRefused(
+            "the file is not UTF-8; pass its encoding, such as --encoding cp1252", field=location
+        ) from None
     except orjson.JSONDecodeError as error:
         location = f"line {document.number + error.lineno - 1}"
         raise CommandRefused(
-            f"is not valid JSON ({error.msg}); the file may be cut off or edited", field=location
+            f"the text is not valid JSON ({error.msg}); the file may be cut off or edited", field=location
         ) from None
     except orjson.JSONEncodeError:
-        raise CommandRefused("is nested too deeply to be an order", field=location) from None
+        raise CommandRefused("the JSON is nested too deeply to be an order", field=location) from None
 
 
 def _latest(record: bytes) -> dict[str, Any]:

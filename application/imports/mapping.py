@@ -84,7 +84,9 @@ def load_mapping(path: Path) -> TableMapping:
 def parse_mapping(content: bytes, name: str) -> TableMapping:
     """Parse a mapping. Raises `CommandRefused` with `name` and the cause."""
     if len(content) > MAX_MAPPING_BYTES:
-        raise CommandRefused(f"is larger than {MAX_MAPPING_BYTES} bytes, the limit for a mapping", field=name)
+        raise CommandRefused(
+            f"the file is larger than {MAX_MAPPING_BYTES} bytes, the limit for a column mapping file", field=name
+        )
     try:
         text = strip_invisible(decode_text(content)).replace("\xa0", " ")
         mapping = TableMapping.model_validate(tomllib.loads(text))

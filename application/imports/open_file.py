@@ -62,7 +62,7 @@ def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
     rows = header_candidates(text)
     if any(not _OTHER_AMAZON_HEADERS.isdisjoint(row) and "ship-service-level" in row for row in rows):
         raise CommandRefused(
-            "is an Amazon report that lacks prices or addresses, or lists orders that Amazon ships; "
+            "this Amazon report lacks prices or addresses, or lists orders that Amazon ships itself; "
             "download the New Orders report instead, or pass --mapping",
             field=str(text.path),
         )

@@ -90,7 +90,7 @@ class TableOrder(ExportedOrder):
             values = [row[index].casefold() for row in self._rows if row[index]]
             if not values and "" not in rules:
                 raise CommandRefused(
-                    "is empty; check that no row of the order is missing", field=self._layout.names[index]
+                    "this column is empty; check that no row of the order is missing", field=self._layout.names[index]
                 )
             for value in values or [""]:
                 reasons.add(rules.get(value, rules["*"]))
@@ -110,7 +110,9 @@ class TableOrder(ExportedOrder):
         layout, mapping, field = self._layout, self._mapping, self._fields.get
         if self._conflict is not None:
             advice = "check for two orders with one ID, or move this column to the mapping's [line] section"
-            raise CommandRefused(f"differs between the rows of the order; {advice}", field=layout.names[self._conflict])
+            raise CommandRefused(
+                f"this column differs between the rows of the order; {advice}", field=layout.names[self._conflict]
+            )
         ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
         if self._encoding_guessed:
             self._check_encoding(ship_to)
@@ -136,7 +138,9 @@ class TableOrder(ExportedOrder):
         layout, mapping, order, column = self._layout, self._mapping, self._order, self._layout.order.get
         self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
         if self._fields.get("total") == "":
-            raise CommandRefused("is empty; check that no row of the order is missing", field=mapping.order["total"][0])
+            raise CommandRefused(
+                "this column is empty; check that no row of the order is missing", field=mapping.order["total"][0]
+            )
         if self._sum(order, column("outstanding")) < 0:
             raise TotalMismatch(
                 "is negative, so items may have been removed in the shop; check the rows and set it to 0",
@@ -177,12 +181,16 @@ class TableOrder(ExportedOrder):
         has_total = "total" in layout.order
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
             advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
-            raise CommandRefused(f"is empty in a following row; {advice}", field=layout.names[layout.id_column])
+            raise CommandRefused(
+                f"the order ID is empty in a row that follows this order; {advice}",
+                field=layout.names[layout.id_column],
+            )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
             return list(dict.fromkeys(map(tuple, rows)))
         if not has_total and len(set(map(tuple, rows))) < len(rows):
             raise CommandRefused(
-                "has identical rows; remove or merge them, or add order.total or line.line_id to the mapping"
+                "the order has identical rows; remove or merge them, or add `order.total` or "
+                "`line.line_id` to the mapping file"
             )
         return rows
 
@@ -196,7 +204,9 @@ class TableOrder(ExportedOrder):
                 if any(cells.values()):
                     lines[key] = self._line(row, cells, discount)
             elif cells.get("amount") or cells.get("unit_price"):
-                raise CommandRefused("is the same in two rows that differ; remove the outdated row", field="line_id")
+                raise CommandRefused(
+                    "two different rows have the same line ID; remove the outdated row", field="line_id"
+                )
             else:  # a row for a further promotion of the same line
                 lines[key].amount -= discount
                 lines[key].discount += discount
@@ -207,7 +217,7 @@ class TableOrder(ExportedOrder):
         quantity = parse_quantity(cells["quantity"], names["quantity"][0], self._mapping.decimal)
         if quantity and not (cells.get("amount") or cells.get("unit_price")):
             raise CommandRefused(
-                "is empty; write 0 for a free item", field=(names.get("amount") or names["unit_price"])[0]
+                "the price is empty; write 0 for a free item", field=(names.get("amount") or names["unit_price"])[0]
             )
         return ExportedLine(
             sku=check_id(cells.get("sku", ""), "sku"),
@@ -243,7 +253,7 @@ class TableOrder(ExportedOrder):
         country = billing_address(ship_to).get("country", "")
         if not "".join(ship_to.values()).isascii() and not _WINDOWS_1252_COUNTRIES.fullmatch(country):
             advice = "pass the file's encoding, such as --encoding cp1252, cp1250 or cp932"
-            raise CommandRefused(f"is not UTF-8 and may be misread; {advice}", field="ship_to")
+            raise CommandRefused(f"the file is not UTF-8, so the address may be misread; {advice}", field="ship_to")
 
 
 def _texts(row: Cells, fields: Mapping[str, list[int]]) -> dict[str, str]:

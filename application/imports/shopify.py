@@ -153,7 +153,9 @@ class ShopifyOrder(ExportedOrder):
             return paid.amount("amount", self._currency)
         amount = part.amount(key, self._currency)
         if amount and self._currency != self._order.text("currency").upper():
-            raise CommandRefused(f"is not given in {self._currency}, the currency that the customer paid", field=key)
+            raise CommandRefused(
+                f"the amount is not given in {self._currency}, the currency that the customer paid in", field=key
+            )
         return amount
 
 

@@ -54,12 +54,15 @@ def parse_amount(text: str, currency: str, field: str, decimal: str = "", quanti
     unit = match[2] or match[5] or currency
     named = _SYMBOLS.get(unit, unit)
     if named != currency and (named in EXPONENTS or ("$" in unit and currency in _SYMBOLS.values())):
-        raise CommandRefused(f"is in {named}, but the order is in {currency}", field=field)
+        raise CommandRefused(f"the amount is in {named}, but the order is in {currency}", field=field)
     exponent = EXPONENTS[currency]
     candidates = _possible_numbers(match[4], decimal, field)
     if len(candidates) > 1 and exponent == 2:
         advice = 'write two decimals, or set decimal = "." or "," in the mapping'
-        raise CommandRefused(f"{match[4]} has either a decimal or a thousands separator; {advice}", field=field)
+        raise CommandRefused(
+            f"{match[4]} is ambiguous, because its separator could be a decimal or a thousands separator; {advice}",
+            field=field,
+        )
     number = min(candidates) if exponent else max(candidates)
     amount = int((number * quantity).scaleb(exponent).to_integral_value(ROUND_HALF_UP))
     return -amount if match[1] in {"-", "("} or match[3] or match[6] == "-" else amount
@@ -88,7 +91,9 @@ def check_id(text: str, field: str) -> str:
     """Reject an ID that a spreadsheet has rewritten, because it would name another order or product."""
     if text[:1].isdigit() and (SCIENTIFIC_NOTATION.fullmatch(text) or _FORMATTED_ID.fullmatch(text)):
         advice = "submit the original export, or import that column as text"
-        raise CommandRefused(f"was reformatted as a number by a spreadsheet ({text[-12:]}); {advice}", field=field)
+        raise CommandRefused(
+            f"the value was reformatted as a number by a spreadsheet ({text[-12:]}); {advice}", field=field
+        )
     return text
 
 

@@ -82,7 +82,8 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         if order.text("parent_id") not in {"", "0"}:
             raise CommandRefused(
-                "is set, so this order may repeat its parent order's items; to ship it anyway, set parent_id to 0",
+                "this order has a parent order and may repeat that order's items; to ship it anyway, set "
+                "`parent_id` to 0",
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")

@@ -39,7 +39,9 @@ class WebhookManager:
         """Create an endpoint for future events. Return its ID and signing secret."""
         self._validate(url, events)
         if len(self._store.endpoints()) >= MAX_ENDPOINTS:
-            raise CommandRefused(f"the limit is {MAX_ENDPOINTS} endpoints; run `orderwright webhooks remove` first")
+            raise CommandRefused(
+                f"the limit is {MAX_ENDPOINTS} webhook endpoints; run `orderwright webhooks remove` first"
+            )
         secret, encrypted = create_secret(self._keys())
         endpoint_id = self._store.add(url, events, encrypted, actor)
         if endpoint_id is None:

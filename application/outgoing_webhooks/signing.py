@@ -27,7 +27,8 @@ def decrypt_secrets(endpoint: Endpoint, keys: Decryptor) -> list[bytes]:
     secrets = [secret for encrypted in endpoint.secrets if (secret := keys.decrypt(encrypted))]
     if not secrets:
         raise Misconfigured(
-            f"cannot decrypt the signing secret; run `orderwright webhooks rotate-secret {endpoint.id}`"
+            "cannot decrypt the signing secret of this webhook endpoint; run `orderwright webhooks "
+            f"rotate-secret {endpoint.id}`"
         )
     return secrets
 

@@ -87,7 +87,12 @@ def serialize_settings(values: Mapping[str, Value], *, who: str, why: str, reque
     except (TypeError, ValueError, RecursionError) as error:
         raise CommandRefused(f"is not valid JSON: {error}", field="values") from None
     if len(text) > DOCUMENT_LIMIT:
-        raise CommandRefused(f"has {len(text)} bytes, but the limit is {DOCUMENT_LIMIT}", field="values")
+        raise CommandRefused(
+            f"the settings document has {len(text)} bytes, but the limit is {DOCUMENT_LIMIT}", field="values"
+        )
     if values != json.loads(text):
-        raise CommandRefused("is not valid JSON: serializing it changes its value", field="values")
+        raise CommandRefused(
+            "the settings document is not valid JSON: it contains a value that JSON cannot store unchanged",
+            field="values",
+        )
     return text

@@ -24,9 +24,14 @@ class Selection:
     def __post_init__(self) -> None:
         count = len(self.orders) + len(self.parcels)
         if self.pick_list == bool(count):
-            raise CommandRefused("either name the orders or parcels to print, or choose the pick list")
+            raise CommandRefused(
+                "either name the orders or parcels to print, or choose the pick list (all parcels waiting to ship)"
+            )
         if self.warehouse and not self.pick_list:
-            raise CommandRefused("applies only to the pick list", field="warehouse")
+            raise CommandRefused(
+                "the warehouse filter applies only to the pick list, not to individually named orders or parcels",
+                field="warehouse",
+            )
         check_batch_size(count)
 
 

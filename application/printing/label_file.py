@@ -28,7 +28,10 @@ class LabelFile:
         """Append a label. Raises `CommandRefused` if it is unreadable or needs a different type of file."""
         media_type = _FILE_TYPES[label.media_type]
         if self.media_type not in {"", media_type}:
-            raise CommandRefused(f"the label has a different format ({label.media_type}); print it separately")
+            raise CommandRefused(
+                f"the label has a different format ({label.media_type}) from the other labels in the batch; "
+                "print it separately"
+            )
         self._parts.append(_as_pdf(label) if media_type == PDF else label.content)
         self.media_type = media_type
 

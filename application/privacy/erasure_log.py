@@ -111,8 +111,8 @@ class ErasureLog:
                 yield json.loads(line)
             except ValueError:
                 raise Misconfigured(
-                    f"{self.path} is damaged or is not an erasure log; check erasure_log_file, the setting that "
-                    "locates the log of GDPR erasures"
+                    f"{self.path} is damaged or is not an erasure log; check the `erasure_log_file` "
+                    "setting, which is the path of the log of GDPR erasures"
                 ) from None
 
 

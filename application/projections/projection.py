@@ -75,9 +75,11 @@ def instantiate(cls: object) -> Projection:
         raise Misconfigured(f"{cls!r} is not a subclass of orderwright.Projection")
     validate_name("projection", cls.name)
     if type(cls.version) is not int or not 1 <= cls.version <= _MAX_VERSION:
-        raise Misconfigured(f"{cls.name}: version must be an integer from 1 to {_MAX_VERSION}, not {cls.version!r}")
+        raise Misconfigured(f"{cls.name}: `version` must be an integer from 1 to {_MAX_VERSION}, not {cls.version!r}")
     if not cls.tables or not cls.handlers:
-        raise Misconfigured(f"{cls.name}: declare at least one Table attribute and one method with @handles")
+        raise Misconfigured(
+            f"{cls.name}: declare at least one `Table` attribute and one method decorated with `@handles`"
+        )
     return cls()
 
 

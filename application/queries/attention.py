@@ -113,7 +113,7 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
         command = recovery_commands(row.order_id)
     elif kind is Kind.STALLED and stall:
         problem, action, command = (
-            f"Stock is not allocated:{stall.why}",
+            f"Stock is not allocated: {stall.why}",
             "Get stock allocation running again.",
             stall.fix,
         )

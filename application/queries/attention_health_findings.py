@@ -53,10 +53,16 @@ def examine(query: AttentionQuery) -> Iterator[Finding]:
                 yield Finding(check=check.name, state="ok", why=check.all_clear)
         elif kind is Kind.BREAKER:
             for item in items:
-                why, fix = item.problem.removeprefix(f"The {item.key} breaker is "), item.command or item.action
+                why = item.problem.removeprefix(f"The {item.key} breaker is ")
+                fix = f"{item.action} Run: {item.command}" if item.command else item.action
                 yield Finding(check=f"breaker {item.key}", state=check.state, why=why, fix=fix)
         elif kind is Kind.DEAD_LETTER:
-            yield Finding(check=check.name, state=check.state, why=str(counts[kind]), fix="orderwright dlq list")
+            yield Finding(
+                check=check.name,
+                state=check.state,
+                why=str(counts[kind]),
+                fix="review the dead letters with `orderwright dlq list`",
+            )
         else:
             fix = f"{items[0].action} {items[0].command}"
             yield Finding(check=check.name, state=check.state, why=_summary(kind, items, counts[kind]), fix=fix)

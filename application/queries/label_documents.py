@@ -59,7 +59,8 @@ class LabelDocuments:
         """Return the label that was bought with this idempotency key."""
         if (label := self.files.get(key)) is None:
             raise CommandRefused(
-                "there is no label file: the carrier sent none, or it was deleted after label_retention_days"
+                "there is no label file: the carrier sent none, or it was deleted after the retention "
+                "period (the `label_retention_days` setting)"
             )
         if (customer_key := self.key_store.key(label.owner)) is None:
             raise CommandRefused("the label was erased with the customer's personal data")

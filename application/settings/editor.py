@@ -58,7 +58,7 @@ def remove(values: Values, name: str) -> Values:
     for part in path:
         parent = parent.get(part) if isinstance(parent, dict) else None
     if not isinstance(parent, dict) or last not in parent:
-        raise CommandRefused(f"settings: {name}: is not set, so there is nothing to unset")
+        raise CommandRefused(f"settings: {name}: this setting is not set at runtime, so there is nothing to unset")
     del parent[last]
     return changed
 

@@ -630,7 +630,9 @@ def _parse_warehouses(origin: str, text: str) -> list[dict[str, Any]]:
             {"id": warehouse_id.strip(), "countries": tuple(filter(None, countries.replace(" ", "").split(",")))}
         )
     if not warehouses:
-        raise Misconfigured(f"warehouses ({origin}): at least one is required; use the format ID:COUNTRY,COUNTRY;ID")
+        raise Misconfigured(
+            f"warehouses ({origin}): at least one warehouse is required; use the format `ID:COUNTRY,COUNTRY;ID`"
+        )
     return warehouses
 
 

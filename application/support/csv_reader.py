@@ -141,13 +141,16 @@ class Table:
             for name, indexes in matches.items():
                 if len(indexes) > 1:
                     rivals = " and ".join(repr(names[index][:40]) for index in indexes[:2])
-                    raise CommandRefused(f"{rivals} could both be {name}; remove one column", field=self._at(number))
+                    raise CommandRefused(
+                        f"the headers {rivals} could both be the `{name}` column; remove one column",
+                        field=self._at(number),
+                    )
             numeric = [matches[column.name][0] for column in self._columns if column.numeric and column.name in matches]
             header = Header(number, delimiter, names, {name: found[0] for name, found in matches.items()}, numeric)
             self._check_titles(header, titles)
             return header
         expected = "all required columns" if hint and len(required) > 8 else f"the columns {', '.join(required)}"
-        raise CommandRefused(f"no header row with {expected}{hint}", field=str(self._path))
+        raise CommandRefused(f"the file has no header row with {expected}{hint}", field=str(self._path))
 
     def _match(self, names: Sequence[str]) -> dict[str, list[int]]:
         """Return the positions of the headers that match each column."""
@@ -260,8 +263,8 @@ def _aligned(
         lengths.add(len(cells))
         if len(cells) > width and (surplus is None or any(cells[width:])):
             surplus = CommandRefused(
-                f"{len(cells)} cells, but the header has {width}; "
-                f"remove thousands separators, and quote text that contains {header.delimiter!r}",
+                f"the row has {len(cells)} cells, but the header has {width}; remove thousands separators, "
+                f"and quote text that contains {header.delimiter!r}",
                 field=locate(line),
             )
         if surplus and (len(lengths) > 1 or any(cells[width:])):

@@ -238,7 +238,7 @@ def _parse_rule(text: str) -> Rule:
         raise Misconfigured(f"{PLAN}: unknown action {parsed['action']!r}; use one of {', '.join(sorted(_ACTIONS))}")
     options = {name: int(value) for name, value in re.findall(r";(\w+)=(\d+)", parsed["options"])}
     if unknown := options.keys() - {"seed", "times"}:
-        raise Misconfigured(f"{PLAN}: unknown option {min(unknown)!r}; use seed or times")
+        raise Misconfigured(f"{PLAN}: unknown option {min(unknown)!r}; use `seed` or `times`")
     when, argument = _parse_trigger(parsed["when"] or ""), float(parsed["argument"] or 0)
     return Rule(point=parsed["point"], action=parsed["action"], argument=argument, **when, **options)  # type: ignore[arg-type]
 

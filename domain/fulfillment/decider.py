@@ -146,7 +146,7 @@ def _start(
         refund = LabelRefundStarted(key=f"{fulfillment_id}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)
         return [refund] if refund_due else []
     if fulfillment.stood_down:
-        raise CommandRefused("the fulfillment was cancelled, so its parcel can no longer be processed")
+        raise CommandRefused("the parcel was cancelled, so it can no longer be processed")
     if isinstance(command, StartLabel):
         ordinal = fulfillment.labels + 1
         label = LabelStarted(
@@ -179,11 +179,11 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
     if fulfillment.open == "label":
-        raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
+        raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
     if fulfillment.tracking and not fulfillment.voided:
         raise CommandRefused("the parcel already has a label; to replace it, void it at the shipping provider first")
     if unknown := {entry.line for entry in command.customs} - {units.line for units in fulfillment.units}:
-        raise CommandRefused(f"the parcel does not contain line {min(unknown)}", field="customs")
+        raise CommandRefused(f"the parcel does not contain order line {min(unknown)}", field="customs")
     return [ParcelDetailsSet(weight_g=weight_g, size_cm=size_cm, customs=customs, by=command.by, at=command.at)]
 
 
@@ -215,7 +215,7 @@ def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) 
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
     if fulfillment.open:
-        raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
+        raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
     if isinstance(command, TakeOut):
         return [UnitsTakenOut(units=command.units, at=command.at)]
     missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at)
@@ -230,7 +230,7 @@ def _stand_down(command: StandDown, fulfillment: Fulfillment) -> Sequence[Fulfil
     if fulfillment.handed_over:
         raise CommandRefused("the carrier has the parcel, so it can no longer be cancelled")
     if fulfillment.open:
-        raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
+        raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
     return [StoodDown(reason=command.reason, at=command.at)]
 
 

@@ -65,7 +65,7 @@ def _start_pick(command: StartPick, fulfillment: Fulfillment) -> Sequence[Fulfil
     if fulfillment.open or fulfillment.picking or fulfillment.handed_over:
         return []
     if fulfillment.stood_down:
-        raise CommandRefused("the fulfillment was cancelled, so its parcel can no longer be processed")
+        raise CommandRefused("the parcel was cancelled, so it can no longer be processed")
     ordinal = fulfillment.picks + 1
     key = f"{_fulfillment_id(fulfillment)}:pick:{ordinal}"
     return [PickStarted(key=key, ordinal=ordinal, due=command.due, at=command.at)]
@@ -118,7 +118,9 @@ def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequenc
         sent = SentAnyway(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
         return [] if fulfillment.sent_anyway else [sent]
     if fulfillment.open:
-        raise CommandRefused("waiting for the carrier or warehouse to respond; report the shipment again later")
+        raise CommandRefused(
+            "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later"
+        )
     key = f"{_fulfillment_id(fulfillment)}:shipped"
     if not tracking and fulfillment.is_pickup():
         return [HandedOver(key=key, scan_id=COLLECTED, at=command.at), Delivered(at=command.at)]

@@ -179,8 +179,8 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
         return []
     if any(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
         raise CommandRefused(
-            "a fulfillment can be assigned only once to a warehouse, and this request repeats a "
-            "fulfillment ID that the order already has; use a new fulfillment ID",
+            "the order already has a parcel with this fulfillment ID, and a parcel can be assigned only "
+            "once; use a new fulfillment ID",
             field="assignments",
         )
     covered: Counter[int] = Counter()

@@ -110,9 +110,13 @@ def _start_capture(command: StartCapture, payment: Payment) -> Sequence[PaymentE
             return []
         raise CommandRefused("another payment operation is pending for this order; try again later")
     if command.amount.amount > payment.remainder():
-        raise CommandRefused("the capture exceeds the authorized amount of the order's payment", field="amount")
+        raise CommandRefused(
+            "the amount to capture exceeds the authorized amount of the order's payment", field="amount"
+        )
     if payment.captured_total() + command.amount.amount > command.allowance.amount:
-        raise CommandRefused("the capture exceeds the value of the goods handed over to the carrier", field="amount")
+        raise CommandRefused(
+            "the amount to capture exceeds the value of the goods handed over to the carrier", field="amount"
+        )
     ordinal = payment.captures.get(command.fulfillment_id, 0) + 1
     started = CaptureStarted(
         key=f"{command.fulfillment_id}:capture:{ordinal}",
@@ -131,7 +135,7 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.is_paid(command.fulfillment_id):
         return []
     if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
-        raise CommandRefused("this parcel cannot be settled manually because capturing its payment has not failed")
+        raise CommandRefused("the payment for this parcel can still be captured, so it cannot be settled manually")
     settled = ParcelSettled(
         fulfillment_id=command.fulfillment_id,
         amount=command.amount,
@@ -145,7 +149,9 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
 
 def _reauthorize(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
     if payment.open:
-        raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")
+        raise CommandRefused(
+            "the order is waiting for the payment gateway's response to an earlier request; try again later"
+        )
     if not payment.capture_failed and not payment.can_collect_nothing():
         raise CommandRefused("the order has no shipped parcel with a failed payment")
     return [] if payment.lapsed else [AuthorizationExpiring(at=at)]

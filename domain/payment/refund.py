@@ -77,7 +77,9 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     if remaining <= 0:
         raise CommandRefused("there is nothing to refund: the refund amount must be greater than zero", field="amount")
     if payment.has_open_dispute():
-        raise CommandRefused("the payment is disputed, so a refund could pay the customer twice; wait for the decision")
+        raise CommandRefused(
+            "the payment is disputed, so a refund could pay the customer twice; wait until the dispute is decided"
+        )
     refundable_by_parcel = payment.refundable_by_capture(command.amount.currency)
     limit = payment.most_refundable(command.amount.currency)
     if remaining > limit:
@@ -156,7 +158,9 @@ def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
         )
     open_job = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
     if payment.open and open_job in {share.ordinal for share in refund.shares.values()}:
-        raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")
+        raise CommandRefused(
+            "the order is waiting for the payment gateway's response to an earlier request; try again later"
+        )
     if {share.state for share in refund.shares.values() if share.is_owed()} == {"pending"}:
         raise CommandRefused(f"refund {command.number} is pending at the payment provider; wait for its result")
     return [

@@ -51,7 +51,7 @@ def plan(
     to the most preferred warehouse.
     """
     if not warehouses:
-        raise Misconfigured("no warehouse is configured; add at least one to the warehouses setting")
+        raise Misconfigured("no warehouse is configured; add at least one to the `warehouses` setting")
     parcels, remaining = _assign_greedily(demand, available, warehouses)
     if len(parcels) > 2 and (combination := _smaller_combination(len(parcels), demand, available, warehouses)):
         parcels, remaining = _assign_greedily(demand, available, combination)

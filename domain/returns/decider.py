@@ -48,7 +48,9 @@ def decide(command: ReturnCommand, returns: Returns) -> Sequence[ReturnEvent]:
 
 def _open(command: Open) -> Sequence[ReturnEvent]:
     if command.opened.number > MAX_RETURNS:
-        raise CommandRefused(f"an order can have at most {MAX_RETURNS:,} returns; refund it directly instead")
+        raise CommandRefused(
+            f"an order can have at most {MAX_RETURNS:,} returns; refund the order without creating a return"
+        )
     others = "digital, not shipped, in an undelivered parcel or already part of a return"
     if not command.opened.units:
         raise CommandRefused(f"no unit can be returned: all units are {others}")

@@ -55,9 +55,9 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
     """Build a router that sends every call to one service. Raises `Misconfigured` if that is not external."""
     choice = str(getattr(settings, f"{name}_service"))
     if choice in {"manual", "none", "rules"}:
-        raise Misconfigured(f"{name}_service is {choice}: there is no external service to call")
+        raise Misconfigured(f"the `{name}_service` setting is `{choice}`, so there is no external service to call")
     if name == "warehouse" and not choice:
-        raise Misconfigured("warehouse_service is not set: parcels are handed over directly to the carrier")
+        raise Misconfigured("there is no warehouse service to call, because `warehouse_service` is not set")
     services = Services(settings, exit_stack)
     ports: dict[str, Callable[[], Any]] = {
         "payment": services.payments,
@@ -157,7 +157,7 @@ class Services:
 
         key = self._settings.stripe_secret_key
         if key is None:
-            raise Misconfigured("payment_service is stripe, but stripe_secret_key is missing")
+            raise Misconfigured("`payment_service` is set to `stripe`, but the `stripe_secret_key` setting is missing")
         gateway = stripe_gateway(
             key.get_secret_value(),
             base_url=self._settings.stripe_url,
@@ -178,9 +178,12 @@ class Services:
 
         settings = self._settings
         if settings.easypost_api_key is None:
-            raise Misconfigured("carrier_service is easypost, but easypost_api_key is missing")
+            raise Misconfigured("`carrier_service` is set to `easypost`, but the `easypost_api_key` setting is missing")
         if not settings.warehouse_service:
-            raise Misconfigured('EasyPost only sells labels: set warehouse_service to "manual" or a warehouse service')
+            raise Misconfigured(
+                "EasyPost only sells labels and does not hand parcels over to the carrier: set "
+                '`warehouse_service` to "manual" or to a warehouse service'
+            )
         client = Client(
             settings.easypost_api_key.get_secret_value(),
             base_url=settings.easypost_url,
@@ -233,7 +236,7 @@ class Services:
 
     def _connection_pool(self, name: str, url: str | None) -> ConnectionPool:
         if not url:
-            raise Misconfigured(f"gateway_url is not set, nor is {name}: set one of them to the service's URL")
+            raise Misconfigured(f"neither `gateway_url` nor `{name}` is set: set one of them to the service's URL")
         pool = ConnectionPool(
             url,
             threads=MAX_CONNECTIONS,

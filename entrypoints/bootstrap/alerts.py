@@ -29,11 +29,11 @@ class Alerts:
         settings = self._settings
         if not settings.alert_mail:
             raise Misconfigured(
-                "alerts have no recipient: set alert_mail to an email address (docs/how-to/troubleshooting.md)"
+                "alerts have no recipient: set `alert_mail` to an email address (docs/how-to/troubleshooting.md)"
             )
         if not settings.mail_service.startswith("smtp"):
             raise Misconfigured(
-                "alert_mail needs a mail server: set mail_service to smtps://user@host (docs/how-to/email.md)"
+                "`alert_mail` needs a mail server: set `mail_service` to smtps://user@host (docs/how-to/email.md)"
             )
         from orderwright.infrastructure.gateways.mail.alerts import create_alert_mailer
 

@@ -101,8 +101,14 @@ class Gateway:
         if not self.statement_url:
             service = self._settings.payment_service
             if service:
-                raise Misconfigured(f"payment_service {service} provides no statement: pass a file with --statement")
-            raise Misconfigured("gateway_url is not set: set it, or pass a statement file with --statement")
+                raise Misconfigured(
+                    f"the payment service `{service}` provides no statement (list of transactions): pass a "
+                    "file with --statement"
+                )
+            raise Misconfigured(
+                "cannot fetch the payment gateway's transactions, because the setting gateway_url is not set: "
+                "set it, or pass a statement file with --statement"
+            )
         return fetch_ledger_pages(
             self.statement_url, deadline_s=self._settings.call_deadline_s, headers=auth_headers(self._settings)
         )

@@ -39,7 +39,7 @@ class Webhooks:
         if secret is None:
             return None
         if self._settings.payment_service != "stripe":
-            raise Misconfigured("stripe_webhook_secret is set, but payment_service is not stripe")
+            raise Misconfigured("`stripe_webhook_secret` is set, but `payment_service` is not `stripe`")
         secrets = _split_secrets(secret)
         if not secrets() or not all(re.fullmatch(r"whsec_\S+", value) for value in secrets()):
             raise Misconfigured("stripe_webhook_secret: each secret must start with whsec_")
@@ -53,7 +53,7 @@ class Webhooks:
         if secret is None:
             return None
         if self._settings.carrier_service != "easypost":
-            raise Misconfigured("easypost_webhook_secret is set, but carrier_service is not easypost")
+            raise Misconfigured("`easypost_webhook_secret` is set, but `carrier_service` is not `easypost`")
         from orderwright.infrastructure.gateways.easypost.webhook_events import parse_webhook
 
         # The user chooses this secret and may include spaces, so it is not split.

@@ -23,10 +23,10 @@ def require_durability(
     disabled = " and ".join(f"{name} = off" for name, value in settings.items() if value == "off")
     if disabled and not accept_data_loss:
         raise Misconfigured(
-            f"the database may lose accepted orders in a crash ({disabled}): set each listed setting to"
-            " on, in the PostgreSQL server configuration and in any"
-            " database or role override; if losing orders is acceptable, set accept_data_loss = true"
-            " (ORDERWRIGHT_ACCEPT_DATA_LOSS); if the storage needs no fsync, as on Neon, set durable_storage = true"
+            f"the database may lose accepted orders in a crash ({disabled}): turn these settings on in the "
+            "PostgreSQL server configuration and in any database or role override. If losing orders is "
+            "acceptable, set `accept_data_loss = true` (ORDERWRIGHT_ACCEPT_DATA_LOSS). If the storage "
+            "needs no fsync, as on Neon, set `durable_storage = true`"
         )
     return settings
 

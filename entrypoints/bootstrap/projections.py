@@ -98,8 +98,8 @@ class Projections:
             self.status([name])  # rejects an unknown name
         elif name in {model.name for model in self._select(None)}:
             raise CommandRefused(
-                f"{name} is built in or still in the `projections` setting; use --keep-live to drop only"
-                " its rebuild and rollback tables"
+                f"cannot drop the projection, because {name} is built in or still in the `projections` "
+                "setting; use --keep-live to drop only the table copies kept for a rebuild or rollback"
             )
         drop(self._direct, name, keep_live=keep_live)
 
@@ -118,7 +118,7 @@ class Projections:
 
     def _one(self, name: str) -> Projection:
         if name in RETIRED_NAMES:
-            raise CommandRefused(f"{name} is read directly from the events and has no tables")
+            raise CommandRefused(f"the read model {name} is read directly from the events and has no tables")
         return self._select([name])[0]
 
 

@@ -67,10 +67,15 @@ class LiveSettings:
     def restore(self, *, who: str, why: str) -> Revision:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         if self._settings.coordination_url is None:
-            raise CommandRefused("settings restore applies only to etcd; PostgreSQL detects a rollback automatically")
+            raise CommandRefused(
+                "`settings restore` applies only to etcd; your settings are stored in PostgreSQL, where "
+                "Orderwright detects a database rollback automatically"
+            )
         cached = self.cache().load()
         if cached is None:
-            raise CommandRefused("no settings are cached on this host, so none can be restored; check data_dir")
+            raise CommandRefused(
+                "no settings are cached on this host, so none can be restored; check the `data_dir` setting"
+            )
         with closing(etcd_settings(self._settings)) as store:
             return store.restore(cached, who=who, why=why, request=uuid4().hex)
 

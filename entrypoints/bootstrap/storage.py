@@ -64,7 +64,7 @@ class Storage:
             url = self._settings.direct_url
             self._direct = validate_dsn(url.get_secret_value(), "direct_url") if url else self.dsn()
             if url and same_database(self.dsn(), self._direct) is False:
-                raise Misconfigured("direct_url and database_url must point to the same database")
+                raise Misconfigured("the settings direct_url and database_url must point to the same database")
         return self._direct
 
     def _embedded(self) -> str:
@@ -110,7 +110,7 @@ class Storage:
         if self._keys is None:
             dsn = validate_dsn(url.get_secret_value(), "keys_url")
             if same_database(self.dsn(), dsn) is False:
-                raise Misconfigured("keys_url and database_url must point to the same database")
+                raise Misconfigured("the settings keys_url and database_url must point to the same database")
             database = Database(dsn, application="orderwright keys", size=2)
             self._exit_stack.callback(database.close)
             self._keys = PostgresPersonKeys(database.connection)

@@ -32,7 +32,10 @@ def create(
 ) -> None:
     """Create an API token and print it. The token cannot be shown again."""
     if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}", name):
-        raise Usage("NAME must consist of 1 to 64 letters, digits or . _ - and start with a letter or digit")
+        raise Usage(
+            "NAME must consist of 1 to 64 letters, digits, dots, underscores or hyphens, and start with a "
+            "letter or digit"
+        )
     with cli.runtime() as runtime:
         print(_tokens(runtime).create(name, scopes, actor=current_actor()))
     cli.echo(f"created token {name}; store it now, because it cannot be shown again")

@@ -76,7 +76,9 @@ def worker(
     steps: Annotated[
         str, typer.Option(help="comma-separated order processing steps to run, such as capture,label (default: all)")
     ] = "",
-    name: Annotated[str | None, typer.Option(help="worker name in logs and the job queue")] = None,
+    name: Annotated[
+        str | None, typer.Option(help="name that identifies this worker in logs and in the job queue")
+    ] = None,
     *,
     with_parent: WithParent = False,
 ) -> int:

@@ -100,7 +100,7 @@ def _force(cli: Cli, name: str, state: "State | None", reason: str, period: str 
     with cli.runtime() as runtime:
         changes = runtime.breakers.control().force(name, state, duration=duration, who=current_actor(), why=explanation)
     if not changes:
-        cli.echo(f"{name}: already in automatic mode")
+        cli.echo(f"{name}: the circuit breaker is already in automatic mode")
     elif state is None:
         cli.echo(f"{name}: back in automatic mode, now {_state_label(changes[-1].after)}")
     else:

@@ -42,7 +42,8 @@ MinPosition = Annotated[
     int,
     typer.Option(
         "--min-position",
-        help="wait until the results include all events up to this event log position, which `submit` prints",
+        help="wait until the results include all events up to this event log position, such as the position "
+        "printed by `orderwright submit`",
         min=0,
     ),
 ]

@@ -138,11 +138,11 @@ def encrypt(cli: Cli) -> int:
         return INTERRUPTED
     if incomplete:
         cli.echo(
-            "some orders are not in the order_summary read model yet; run this command again after `orderwright"
-            " projector` has caught up"
+            "some orders are not in the `order_summary` read model yet; run this command again after "
+            "`orderwright projector` has caught up"
         )
         return PARTIAL
-    cli.echo("nothing is left in plain text; for older backups, see docs/operations/personal-data.md")
+    cli.echo("no personal data is left in plain text; for older backups, see docs/operations/personal-data.md")
     return 0
 
 

@@ -44,7 +44,10 @@ def add(
 ) -> None:
     """Add a dashboard user. Prompts for the password, or reads it from standard input."""
     if not _NAME.fullmatch(name):
-        raise Usage("NAME must consist of 1 to 64 letters, digits or . _ @ - and start with a letter or digit")
+        raise Usage(
+            "NAME must consist of 1 to 64 letters, digits, dots, underscores, hyphens or @ signs, and start "
+            "with a letter or digit"
+        )
     password = None if no_password else _read_password_hash(name)
     with cli.runtime() as runtime:
         if not _users(runtime).add(name, role.value, password):
@@ -73,7 +76,7 @@ def remove(cli: Cli, name: Name) -> None:
         _require_user(name, found=users.remove(name))
         _audit(runtime, name, "removed")
         if users.is_empty():
-            cli.echo("no users remain: at its next start, orderwright web will print a link that grants admin access")
+            cli.echo("no users remain: at its next start, `orderwright web` will print a link that grants admin access")
     cli.echo(f"removed user {name}")
 
 

@@ -57,7 +57,7 @@ def demo(  # noqa: PLR0913 - one argument per option
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = SEED,
     rate: Annotated[float, typer.Option(help="orders submitted per second", min=1)] = 200.0,
     payment_service: Annotated[
-        PaymentService, typer.Option(help="payment gateway; stripe uses a local fake of the Stripe API")
+        PaymentService, typer.Option(help="payment gateway for the demo; `stripe` uses a local fake of the Stripe API")
     ] = PaymentService.SIMULATOR,
     timeout: Annotated[float, typer.Option(help="maximum duration of the demo, in seconds", min=5)] = 120.0,
 ) -> int:

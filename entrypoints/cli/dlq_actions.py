@@ -123,7 +123,7 @@ def edit(
             cli.echo("nothing was changed")
             return OK
         copy_id = manager.edit(dead_letter_id, body, operator)
-        cli.echo(f"dead letter {copy_id} is the edited copy of {dead_letter_id}")
+        cli.echo(f"dead letter {copy_id} is the edited copy of dead letter {dead_letter_id}")
         if not then_retry:
             cli.echo(f"to retry it: orderwright dlq retry {copy_id} --reason {shlex.quote(reason)}")
             return OK

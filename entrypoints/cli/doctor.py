@@ -28,13 +28,16 @@ def doctor(
     Exits with code 1 if a check fails.
     """
     from orderwright.application.doctor import examine
-    from orderwright.application.doctor.findings import check_title
+    from orderwright.application.doctor.findings import check_title, guarantee_title
     from orderwright.entrypoints.bootstrap.doctor import health_checks
 
     cli.use_dev_simulator()
     with cli.runtime() as runtime, progress("reading events") as show:
         findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
     if cli.output_format == "table":
-        findings = [replace(finding, check=check_title(finding.check)) for finding in findings]
+        findings = [
+            replace(finding, check=check_title(finding.check), promise=guarantee_title(finding.promise))
+            for finding in findings
+        ]
     cli.rows([asdict(finding) for finding in findings], ["state", "check", "promise", "why", "fix"])
     return FAILED if any(finding.state == "fail" for finding in findings) else 0

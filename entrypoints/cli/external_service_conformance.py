@@ -36,7 +36,9 @@ def check(  # noqa: PLR0913 - one parameter per option
     sandbox: Annotated[
         bool,
         typer.Option(
-            "--sandbox", help="confirm that the external service is a sandbox if it does not report test mode"
+            "--sandbox",
+            help="confirm that the external service is a sandbox; required if the service does not report that "
+            "it is in test mode",
         ),
     ] = False,
     token: Annotated[str, typer.Option(help="payment token that the gateway under test approves")] = "tok_visa",  # noqa: S107 - test card

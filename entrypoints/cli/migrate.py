@@ -21,7 +21,7 @@ def up(cli: Cli) -> None:
     for name in created:
         cli.echo(f"created the tables of {name}")
     if applied or not created:
-        cli.echo(f"{len(applied)} applied" if applied else "nothing to do: the database is up to date")
+        cli.echo(f"{len(applied)} migration(s) applied" if applied else "nothing to do: the database is up to date")
 
 
 @command(app, "status", data=True)
@@ -79,7 +79,7 @@ def grants(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     writer: Annotated[
-        str | None, typer.Option(help="database role for the intake, worker, relay and dlq-consumer processes")
+        str | None, typer.Option(help="database role for the `intake`, `worker`, `relay` and `dlq-consumer` processes")
     ] = None,
     projector: Annotated[
         str | None, typer.Option(help="database role for the projector processes, which update the read models")
@@ -88,9 +88,8 @@ def grants(  # noqa: PLR0913 - one parameter per option
     keys: Annotated[
         str | None,
         typer.Option(
-            help="database role that the keys_url setting logs in as; this role gets access to the customer "
-            "encryption keys"
-            " instead of the --writer role"
+            help="database role named in the `keys_url` setting; if given, this role can access the customer "
+            "encryption keys and the --writer role cannot"
         ),
     ] = None,
     broker: Annotated[
@@ -105,7 +104,7 @@ def grants(  # noqa: PLR0913 - one parameter per option
     roles = {"writer": writer, "projector": projector, "reader": reader, "keys": keys, "broker": broker}
     names = {kind: name for kind, name in roles.items() if name}
     if not names:
-        raise Usage("specify at least one role: --writer, --projector, --reader, --keys, --broker")
+        raise Usage("specify at least one database role with --writer, --projector, --reader, --keys or --broker")
     with cli.runtime() as runtime:
         migrations = runtime.maintenance.migrations()
         if sql_only:

@@ -27,7 +27,9 @@ COLUMNS = ["order_id", "item", "kind", "since", "amount", "currency", "problem",
 def list_items(
     cli: Cli,
     *,
-    kind: Annotated[str | None, typer.Option(help="list only this kind of problem, such as money_owed or hold")] = None,
+    kind: Annotated[
+        str | None, typer.Option(help="list only this kind of problem, such as `money_owed` or `hold`")
+    ] = None,
     limit: Annotated[int, typer.Option(help="maximum number of problems to list", min=1, max=100_000)] = 50,
     after: Annotated[
         str | None, typer.Option(help="show the next page of problems; pass the cursor that the previous page printed")
@@ -50,7 +52,7 @@ def list_items(
     if page.next:
         cli.echo(f"next page: --after {shlex.quote(page.next)}")
     if lag_s > MAX_LAG_S:
-        cli.echo(f"the list may be incomplete: orderwright projector is {lag_s:.0f} s behind or not running")
+        cli.echo(f"the list may be incomplete: `orderwright projector` is {lag_s:.0f} s behind or not running")
 
 
 @command(app, "dismiss")

@@ -67,8 +67,8 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None,
         typer.Option(
-            help="CSV file of orders to cancel, with the column order_id and the optional columns line, quantity, "
-            "reason and note",
+            help="CSV file of orders to cancel, with an `order_id` column and the optional columns `line`, "
+            "`quantity`, `reason` and `note`",
             exists=True,
         ),
     ] = None,
@@ -215,7 +215,7 @@ def change(  # noqa: PLR0913 - one parameter per option
         typer.Option(help="JSON file with the new shipping address, in the format used in orders; - is standard input"),
     ] = None,
     payment_token_file: Annotated[
-        Path | None, typer.Option(help="file with the new token from the payment gateway; - is standard input")
+        Path | None, typer.Option(help="file with the new payment token from the payment gateway; - is standard input")
     ] = None,
     note: Annotated[str, typer.Option(help="an explanation of the address change")] = "",
     key: Key = "",
@@ -269,7 +269,7 @@ def parcel(
     cli: Cli,
     *,
     order_id: OrderId,
-    number: Annotated[int, typer.Argument(metavar="PARCEL", help="parcel number in `orders show`", min=1)],
+    number: Annotated[int, typer.Argument(metavar="PARCEL", help="parcel number, as shown by `orders show`", min=1)],
     outcome: Annotated[OutcomeChoice, typer.Argument(help="what happened to the parcel")],
     key: Key = "",
     dry_run: DryRun = False,

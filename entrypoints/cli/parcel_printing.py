@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 Orders = Annotated[
     list[str] | None,
-    typer.Argument(help="IDs of the orders to print (default: all parcels on the pick list)", metavar="[ORDER]..."),
+    typer.Argument(help="IDs of the orders to print (default: all parcels waiting to ship)", metavar="[ORDER]..."),
 ]
 Parcels = Annotated[
     list[str] | None,
@@ -84,5 +84,8 @@ def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
         return REFUSED  # a script must not go on to print an older file
     write_document(cli, batch.content, batch.media_type, file, default_name=kind)
     if batch.has_more:
-        cli.echo("the pick list has more parcels; ship these first, or name the remaining orders")
+        cli.echo(
+            "the pick list has more parcels than fit in one batch; ship the printed parcels and print again, "
+            "or pass the IDs of the remaining orders"
+        )
     return PARTIAL if batch.skipped or batch.has_more else OK

@@ -170,7 +170,8 @@ def short(  # noqa: PLR0913 - one parameter per option
     missing = sum(units.quantity for units in result.effect.units)
     if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
         cli.echo(
-            f"the write-off is {total} units: {missing} missing and {total - missing} unallocated; "
-            "recount the stock, and record any units that you find with `orderwright stock adjust`"
+            f"the write-off is {total} units: {missing} missing from the parcel and {total - missing} that "
+            "were recorded as in stock but not allocated to any order; recount the stock, and record any "
+            "units that you find with `orderwright stock adjust`"
         )
     return code

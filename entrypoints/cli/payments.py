@@ -70,7 +70,7 @@ def withdraw(
     cli: Cli,
     *,
     order_id: OrderId,
-    number: Annotated[int, typer.Argument(metavar="REFUND", help="refund number in `orders show`", min=1)],
+    number: Annotated[int, typer.Argument(metavar="REFUND", help="refund number, as shown by `orders show`", min=1)],
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,

@@ -117,8 +117,8 @@ def rollback(cli: Cli, name: Name) -> None:
         cli.echo(f"{name} is now version {result.version}: restart any projector that runs another version")
     else:
         cli.echo(
-            f"{name} is back at position {result.position} and needs the earlier code to apply later events: "
-            f"run the projector with version {result.version}"
+            f"projection {name} was rolled back to event log position {result.position}, and only its "
+            f"earlier code can bring it up to date: run the projector with version {result.version}"
         )
 
 
@@ -130,7 +130,8 @@ def drop(
     keep_live: Annotated[
         bool,
         typer.Option(
-            "--keep-live", help="keep the tables that queries read; drop only the rebuild and rollback tables"
+            "--keep-live",
+            help="keep the tables that queries read; drop only the table copies kept for a rebuild or rollback",
         ),
     ] = False,
 ) -> None:
@@ -168,7 +169,8 @@ def partition(
         if row["wanted"] and row["state"] == "stopped":
             cli.echo(f"{row['name']} has a stopped partition, which blocks repartitioning: {row['reason']}")
             cli.echo(
-                f"fix the error, or cancel with: orderwright projections partition {row['partitions']} {row['name']}"
+                "fix the error, or cancel the repartitioning with: orderwright projections partition "
+                f"{row['partitions']} {row['name']}"
             )
     return FAILED if wait_s else 0
 

@@ -65,7 +65,10 @@ def reconcile(
         if use_api:
             money = _compare_provider(runtime, days, timedelta(seconds=timeout), summary_lines)
         elif count and not statement and not runtime.gateway.statement_url:
-            cli.echo("no payment ledger available: comparing stock only; pass --statement to compare payments")
+            cli.echo(
+                "the payment gateway's transactions are not available: comparing stock only; pass --statement "
+                "to compare payments"
+            )
             money = iter(())
         elif statement and (export := runtime.gateway.export(statement)):
             money = _compare_export(runtime, export, summary_lines)

@@ -106,9 +106,10 @@ def run_replay(
             cli.echo(f"{name} is now version {outcome.version}: restart any projector that runs another version")
         if not outcome.reason and before.get(name) == outcome.version and name in projections.configured_names():
             cli.echo(
-                f"warning: {name} is still version {outcome.version}. If you changed its code, a running projector "
-                "keeps the old code and writes wrong rows to the rebuilt tables: increase `version`, "
-                f"run `orderwright replay {name}` again, and restart the projector"
+                f"warning: {name} is still version {outcome.version}. If you changed the projection's "
+                "code, a running projector still uses the old code and writes wrong rows to the rebuilt "
+                f"tables. In that case, increase `version`, run `orderwright replay {name}` again, and "
+                "restart the projector"
             )
     if not build_only:
         warn_if_unassigned(cli, runtime, [outcome.name for outcome in outcomes if not outcome.reason])

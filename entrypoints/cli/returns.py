@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 app = group("returns", "Manage customer returns, and refund or exchange the returned goods.")
 
-Number = Annotated[int, typer.Argument(metavar="NUMBER", help="the return's number in `returns list`", min=1)]
+Number = Annotated[int, typer.Argument(metavar="NUMBER", help="the return's number, as shown by `returns list`", min=1)]
 COLUMNS = ["order_id", "number", "status", "reason", "goods", "received", "refunded", "replacement_id", "created_at"]
 
 

@@ -26,7 +26,11 @@ DIFF_COLUMNS = ["setting", "before", "after"]
 Expect = Annotated[
     int | None,
     typer.Option(
-        "--expect", help="apply the change only if the settings are still at this version", min=0, show_default=False
+        "--expect",
+        help="apply the change only if the settings are still at this version number, to avoid overwriting a "
+        "concurrent change",
+        min=0,
+        show_default=False,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="validate and show the change without storing it")]

@@ -28,7 +28,9 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     ] = None,
     host: Annotated[str, typer.Option(help="address to listen on; there is no authentication")] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 0,
-    port_file: Annotated[Path | None, typer.Option(help="file to write the port to once listening")] = None,
+    port_file: Annotated[
+        Path | None, typer.Option(help="file to which the server writes its port number after it starts")
+    ] = None,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
     latency_ms: Annotated[int | None, typer.Option(help="fixed response delay in milliseconds", min=0)] = None,
     behaviour: Annotated[str, typer.Option(help="simulator settings as JSON; GET /control lists the fields")] = "{}",

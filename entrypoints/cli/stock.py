@@ -60,7 +60,9 @@ def receive(  # noqa: PLR0913 - one parameter per option
     ],
     file: Annotated[
         Path | None,
-        typer.Option(help="CSV file of received stock, with the columns warehouse, sku and quantity", exists=True),
+        typer.Option(
+            help="CSV file of received stock, with the columns `warehouse`, `sku` and `quantity`", exists=True
+        ),
     ] = None,
     dry_run: DryRun = False,
 ) -> int:
@@ -87,8 +89,9 @@ def receive(  # noqa: PLR0913 - one parameter per option
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
-            f"{len(orders)} waiting order(s) get this stock in {window_s:g} s, "
-            "so that other stock received by then can ship in the same parcel (setting consolidation_window_s)"
+            f"{len(orders)} waiting order(s) get this stock in {window_s:g} s; the delay (the "
+            "`consolidation_window_s` setting) lets other stock that arrives by then ship in the same "
+            "parcel"
         )
     return OK
 
@@ -102,8 +105,8 @@ def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
     parts = [ReceiveDelivery(delivery, items[start : start + MAX_DELIVERY_ITEMS]) for start in starts]
     if len(parts) > 1:
         cli.echo(
-            f"warning: recording the delivery in {len(parts)} parts, so a waiting order may ship in one parcel per"
-            " part (the delivery has too many SKUs to record at once)"
+            f"warning: the delivery has too many SKUs to record at once, so it is recorded in {len(parts)} "
+            "parts; an order that is waiting for this stock may ship in several parcels"
         )
     earlier = len(items)
     with cli.runtime() as runtime:
@@ -135,7 +138,8 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None,
         typer.Option(
-            help="CSV file of stock corrections, with the columns warehouse, sku, quantity and reason", exists=True
+            help="CSV file of stock corrections, with the columns `warehouse`, `sku`, `quantity` and `reason`",
+            exists=True,
         ),
     ] = None,
     key: Key = "",
@@ -151,8 +155,8 @@ def adjust(  # noqa: PLR0913 - one parameter per option
         checked_id(key, "--key")
     elif file is not None and not dry_run:
         raise Usage(
-            "--file needs --key (or --command-id), such as count-2026-06, "
-            "so that a rerun does not adjust the stock twice"
+            "--file needs --key (or --command-id) with an idempotency key, such as count-2026-06, so that "
+            "a rerun does not adjust the stock twice"
         )
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)

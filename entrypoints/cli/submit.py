@@ -115,7 +115,10 @@ def _submit(
             else:
                 report = submit_lines(source, intake, settings, rejects=rejects, on_progress=show, stop=stop)
         if report.accepted and runtime.settings.replica_url:
-            cli.echo(f"to list these orders from the replica, pass --min-position {runtime.queries.event_log.head()}")
+            cli.echo(
+                "to make sure that a query on the read replica includes these orders, pass --min-position "
+                f"{runtime.queries.event_log.head()}"
+            )
     return report
 
 

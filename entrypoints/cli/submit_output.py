@@ -55,7 +55,10 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
     for line in report.first_refused:
         cli.echo(_format_rejection(line))
     for line in report.first_differing:
-        cli.echo(f"line {line.line} ({line.order_id}): ID already accepted with different content; order unchanged")
+        cli.echo(
+            f"line {line.line} ({line.order_id}): an order with this ID was already accepted with different "
+            "content; the stored order is unchanged"
+        )
     if more := report.refused + report.differing - len(report.first_refused) - len(report.first_differing):
         rest = f"see {rejects} for all of them" if rejects else "use --rejects FILE to save them all"
         cli.echo(f"... and {more} more rejected lines; {rest}")

@@ -32,7 +32,9 @@ def web(
     ] = "webhooks",
     host: Annotated[str, typer.Option(help="address to listen on; use a reverse proxy for TLS")] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 8080,
-    port_file: Annotated[Path | None, typer.Option(help="file to write the port to once listening")] = None,
+    port_file: Annotated[
+        Path | None, typer.Option(help="file to which the server writes its port number after it starts")
+    ] = None,
     *,
     with_parent: WithParent = False,
 ) -> int:
@@ -75,4 +77,4 @@ def has_web_extra() -> bool:
 def require_web_extra() -> None:
     """Raise `Misconfigured` unless the `web` extra is installed."""
     if not has_web_extra():
-        raise Misconfigured("orderwright web needs more packages: pip install 'orderwright[web]'")
+        raise Misconfigured("`orderwright web` needs more packages: pip install 'orderwright[web]'")

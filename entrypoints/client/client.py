@@ -64,7 +64,7 @@ class Client:
 
     def __init__(self, create_transport: Callable[[], Transport], timeout: float) -> None:
         if not 0 < timeout < inf:
-            raise Misconfigured(f"timeout must be a positive number of seconds, not {timeout!r}")
+            raise Misconfigured(f"`timeout` must be a positive number of seconds, not {timeout!r}")
         self._create_transport = create_transport
         self._timeout = timeout
         self._closed = False
@@ -135,7 +135,7 @@ class Client:
             One `Accepted`, `AlreadyKnown` or `Refused` per order, in input order.
         """
         if isinstance(orders, Mapping | str | bytes):
-            raise CommandRefused("must be a list of orders; call submit for a single order", field="orders")
+            raise CommandRefused("must be a list of orders; call `submit` for a single order", field="orders")
         outcomes: list[Outcome] = []
         for batch in order_batches(orders):
             documents = [item for item in batch if not isinstance(item, Refused)]

@@ -48,7 +48,9 @@ class OrderFileDemo(DemoRun):
             for line in order["lines"]:
                 if not line.get("digital"):
                     demand[scenario.ROTTERDAM, encode_id(line["sku"])] += line["quantity"]
-        self._display.echo(f"invented stock for your orders: {users.deliver(demand, 1):,} units of {len(demand)} SKUs")
+        self._display.echo(
+            f"created sample stock for your orders: {users.deliver(demand, 1):,} units of {len(demand)} SKUs"
+        )
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         settings = SubmitSettings(rate=self._options.rate, batch=50)

@@ -69,8 +69,8 @@ class Layout:
         expected = account.user if account.user is not None else os.geteuid()
         if not stat.S_ISDIR(state.st_mode) or state.st_uid not in {expected, os.geteuid()}:
             raise Misconfigured(
-                f"the PostgreSQL socket directory {directory} belongs to another user: remove it, or choose a "
-                "data directory with a shorter path."
+                f"the PostgreSQL socket directory {directory} belongs to another user: remove it, or "
+                "choose a data directory with a path short enough to hold the socket itself."
             )
         account.chown(directory)
         make_private(directory)

@@ -24,7 +24,7 @@ class MasterKeys:
 
     def __init__(self, texts: Sequence[str]) -> None:
         if any(len(text) < MIN_KEY_LENGTH for text in texts):
-            raise Misconfigured(f"master_key must have at least {MIN_KEY_LENGTH} characters")
+            raise Misconfigured(f"the setting master_key must have at least {MIN_KEY_LENGTH} characters")
         keys = [
             blake2b(text.encode(), digest_size=32, person=b"ow master").digest() for text in (*texts, DEVELOPMENT_KEY)
         ]
@@ -43,8 +43,8 @@ class MasterKeys:
         if cipher is None:
             configured = "is not set" if self.is_development else f"has fingerprint {next(iter(self._ciphers))}"
             raise Misconfigured(
-                f"personal data is encrypted with the master key {master}, but master_key {configured}: "
-                "set ORDERWRIGHT_MASTER_KEY_FILE to this installation's key file"
+                f"personal data is encrypted with the master key {master}, but the `master_key` setting "
+                f"{configured}: set ORDERWRIGHT_MASTER_KEY_FILE to this installation's key file"
             )
         try:
             return cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())

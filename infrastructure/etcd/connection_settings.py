@@ -49,7 +49,7 @@ def parse_url(url: str) -> tuple[tuple[Endpoint, ...], bool]:
 
 def _endpoint(address: str) -> Endpoint:
     if "@" in address:
-        raise Misconfigured("coordination_url: must not contain credentials; use etcd_user and etcd_password")
+        raise Misconfigured("coordination_url: must not contain credentials; use `etcd_user` and `etcd_password`")
     try:
         parts = urlsplit(f"//{address.strip()}")
         host, port = parts.hostname, parts.port or DEFAULT_PORT
@@ -73,11 +73,13 @@ def build_config(  # noqa: PLR0913 - one for each setting
     """Build the connection settings. Raises `Misconfigured` for an invalid combination."""
     endpoints, tls = parse_url(url)
     if not tls and (ca or cert or key):
-        raise Misconfigured("etcd_ca, etcd_cert and etcd_key need a coordination_url that begins with etcds://")
+        raise Misconfigured(
+            "the settings etcd_ca, etcd_cert and etcd_key need a coordination_url that begins with etcds://"
+        )
     if (cert is None) != (key is None):
-        raise Misconfigured("etcd_cert and etcd_key must be set together")
+        raise Misconfigured("the settings etcd_cert and etcd_key must be set together")
     if (user is None) != (password is None):
-        raise Misconfigured("etcd_user and etcd_password must be set together")
+        raise Misconfigured("the settings etcd_user and etcd_password must be set together")
     return EtcdConfig(
         endpoints=endpoints, tls=tls, prefix=prefix, ca=ca, cert=cert, key=key, user=user, password=password
     )

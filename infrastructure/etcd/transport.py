@@ -189,7 +189,7 @@ class Transport:
         body = b"".join(parts)
         if COMMON_NAME in body:
             raise Misconfigured(
-                "etcd has authentication enabled, so etcd_cert must be a certificate without a common name"
+                "etcd has authentication enabled, so `etcd_cert` must be a certificate without a common name"
             )
         document = _parse_object(body)
         if response.status != OK:
@@ -213,7 +213,9 @@ class Transport:
             if self._config.cert is not None:
                 context.load_cert_chain(self._config.cert, self._config.key)
         except (OSError, ssl.SSLError) as error:
-            raise Misconfigured(f"etcd_ca, etcd_cert or etcd_key cannot be used: {_reason(error)}") from None
+            raise Misconfigured(
+                f"the TLS file in the setting etcd_ca, etcd_cert or etcd_key cannot be used: {_reason(error)}"
+            ) from None
         return context
 
     def _fail_over(self, index: int) -> None:
@@ -225,7 +227,9 @@ class Transport:
         if len(problems) == len(self._config.endpoints) and all(
             "CERTIFICATE_VERIFY" in str(p) for p in problems.values()
         ):
-            return Misconfigured(f"cannot verify etcd's certificates against etcd_ca: {details}")
+            return Misconfigured(
+                f"cannot verify etcd's certificates against the CA certificate in the `etcd_ca` setting: {details}"
+            )
         return StoreUnavailable(f"etcd did not respond within {deadline_s:g} s ({details})")
 
 
@@ -248,7 +252,9 @@ def _response_error(document: Json, status: int) -> Exception:
     if code == DENIED:
         return PermissionDenied(f"etcd rejected etcd_user: {reason}; check that user's password and permissions")
     if any(fragment in reason for fragment in AUTH_ERRORS):
-        return Misconfigured(f"etcd rejected etcd_user: {reason}; check that user's password and permissions")
+        return Misconfigured(
+            f"etcd rejected the user in the `etcd_user` setting: {reason}; check that user's password and permissions"
+        )
     if code in RETRYABLE_CODES or code == 0:
         return _MemberUnavailable(reason)
     return Refused(code, reason)

@@ -16,9 +16,9 @@ def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: flo
         response = pool.get("/healthz")
     if response.status in {401, 403}:
         raise Misconfigured(
-            "the service rejected the token: check service_token"
+            "the service rejected the token: check `service_token`"
             if headers
-            else "the service requires a token: set service_token"
+            else "the service requires a token: set `service_token`"
         )
     if response.status != 200:
         raise Transient(f"the health check returned status {response.status}")

@@ -49,7 +49,7 @@ def _parse_payments(rows: Iterator[Row]) -> Iterator[ExportedPayment]:
         if cells["id"] and any(cells[name] for name in ("currency", "status", "captured", "created")):
             yield _parse_payment(cells, location)
         elif cells["captured"].lower() in _TRUE:
-            raise CommandRefused("a captured payment has no id; export the file again", field=location)
+            raise CommandRefused("a captured payment has an empty `id` column; export the file again", field=location)
         elif cells["id"].startswith(("ch_", "py_", "pi_")):
             raise CommandRefused("the row is incomplete; export the file again", field=location)
 
@@ -60,7 +60,9 @@ def _parse_payment(row: Mapping[str, str], location: str) -> ExportedPayment:
         raise CommandRefused("currency must be an ISO 4217 code", field=location)
     captured = row["captured"].lower() in _TRUE
     if not captured and row["captured"].lower() not in _FALSE:
-        raise CommandRefused(f"Captured must be true or false, not {row['captured'][:10]!r}", field=location)
+        raise CommandRefused(
+            f"the `Captured` column must be true or false, not {row['captured'][:10]!r}", field=location
+        )
     return ExportedPayment(
         references=tuple(filter(None, (row["id"], row.get("paymentintent_id")))),
         amount=Money(amount=_minor_units(row["amount"], currency, f"{location}: Amount"), currency=currency),
@@ -91,4 +93,6 @@ def _parse_timestamp(text: str, location: str) -> datetime:
         timestamp = datetime.fromisoformat(text.removesuffix(" UTC"))
         return timestamp.astimezone(UTC) if timestamp.tzinfo else timestamp.replace(tzinfo=UTC)
     except (ValueError, OverflowError):
-        raise CommandRefused("Created must be written as 2026-07-02 15:04, in UTC", field=location) from None
+        raise CommandRefused(
+            "the `Created` column must be written as 2026-07-02 15:04, in UTC", field=location
+        ) from None

@@ -112,7 +112,8 @@ class Channel(kombu_pgmq.Channel):
     def _new_queue(self, queue: str, **kwargs: Untyped) -> None:
         if self.link.is_pooled and queue.startswith(TEMPORARY_REPLY_PREFIX):
             raise Misconfigured(
-                "replies over pgmq:// need a dedicated database session: use a URL that bypasses the connection pooler"
+                "receiving replies through the PostgreSQL message broker (pgmq://) needs a dedicated "
+                "database session: use a URL that bypasses the connection pooler"
             )
         if not self._has_queue(queue):
             self.pgmq.create_queue(queue)

@@ -102,7 +102,10 @@ class BrokerSettings:
         """The DSN of the PGMQ database: from the URL if it names one, otherwise `dsn`."""
         dsn = self.dsn if self.needs_dsn else _as_libpq(self.current_url)
         if not dsn:
-            raise Misconfigured("pgmq:// needs the database's DSN: set it, or write pgmq://user:password@host/database")
+            raise Misconfigured(
+                "the broker URL pgmq:// needs the database's DSN (connection string): set `database_url`, or "
+                "write pgmq://user:password@host/database"
+            )
         if not _is_valid_dsn(dsn):  # libpq's own message may repeat the password
             raise Misconfigured("the database's DSN cannot be read: write key=value pairs or a postgresql:// URL")
         return dsn
@@ -112,7 +115,9 @@ def check_nodes(settings: BrokerSettings) -> None:
     """Raise `Misconfigured` unless all nodes have a host and the same scheme, and the TLS files exist."""
     schemes = {urlsplit(node).scheme for node in settings.nodes}
     if len(schemes) != 1 or not schemes <= set(KIND_BY_SCHEME):
-        raise Misconfigured("broker URL with several nodes: all of them must be amqp://, or all of them amqps://")
+        raise Misconfigured(
+            "the broker URL lists several nodes, so all of them must use the same scheme, either amqp:// or amqps://"
+        )
     if any(not urlsplit(node).hostname for node in settings.nodes if settings.kind == "amqp"):
         raise Misconfigured("broker URL: a node has no host; write amqps://user:password@host:5671/vhost")
     files = {"broker_ca": settings.ca, "broker_cert": settings.certificate, "broker_key": settings.key}

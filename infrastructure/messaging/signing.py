@@ -108,7 +108,7 @@ def read_keys(path: Path) -> Mapping[str, bytes]:
                 raise Misconfigured(f"message_keys_file {path}, line {number}: duplicate key name {name}")
             keys[name] = secret
     if not keys:
-        raise Misconfigured(f"message_keys_file {path}: has no keys; add one `name secret` pair per line")
+        raise Misconfigured(f"message_keys_file {path}: the file has no keys; add one `name secret` pair per line")
     return keys
 
 
@@ -120,7 +120,8 @@ def _parse_key(line: str, location: str) -> tuple[str, bytes]:
         )
     if len(match[2]) < MIN_SECRET_LENGTH:
         raise Misconfigured(
-            f"{location}: a secret needs at least {MIN_SECRET_LENGTH} characters (openssl rand -hex 32)"
+            f"{location}: a secret needs at least {MIN_SECRET_LENGTH} characters (generate one with "
+            "`openssl rand -hex 32`)"
         )
     return match[1], match[2].encode()
 

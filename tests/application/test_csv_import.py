@@ -55,8 +55,8 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("\nN,A,1\nN,B,2,500", "line 3: 4 cells, but the header has 3"),
-        (",note\nN,A,1,\nN,B,2,5,", "line 3: 5 cells"),
+        ("\nN,A,1\nN,B,2,500", "line 3: the row has 4 cells, but the header has 3"),
+        (",note\nN,A,1,\nN,B,2,5,", "line 3: the row has 5 cells"),
         (",note\nN,B,2,500,", "line 2: 2,500 could be one number"),
         (",note\nN,B,2,500\nN,A,1", "line 2: 2,500 could be one number"),
         (",note\nN,B,2,000", "line 2: 2,000 could be one number"),
@@ -64,8 +64,8 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
         (',note\nN,A,1,\nN,B,2,"Tent\nN,C,3,Peg', "line 3: a quote"),
         (',note\nN,B,2,"Tent\nN,C,3,Peg 9"', "line 2: a quote"),
         (',note\nN,A,1,"two\nlines"\nN,B,x,', "line 4: quantity must be a whole number"),
-        (" (ordered),quantity (received)\nN,A,9,6", "line 1: .* could both be quantity"),
-        (",Received\nN,A,9,6", "line 1: .* could both be quantity"),
+        (" (ordered),quantity (received)\nN,A,9,6", "line 1: .* could both be the `quantity` column"),
+        (",Received\nN,A,9,6", "line 1: .* could both be the `quantity` column"),
         ("\nN,A,1\n,B,2", "line 3: warehouse is empty"),
         ("\nN,A,1\nN;B;2", "line 3: sku is empty"),
         ("\nN,A,1\nN B 2", "line 3: sku is empty"),
@@ -119,7 +119,7 @@ def test_cancellation_columns_match_by_synonym(save):
         ("order_id,line,quantity,sku\nA,,,CUP", "unrecognized columns 'sku'"),
         ("order_id;;\nA;2;1", "unrecognized columns 'column 2'"),
         ("order_id\nA,2,1", "3 cells"),
-        ("order_id,qty\nA,1", "line and quantity"),
+        ("order_id,qty\nA,1", "`line` and `quantity`"),
         ('order_id,line,qty\nA,1,"1,200"', "thousands separator"),
     ],
 )

@@ -29,7 +29,10 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     open_form(user, order_id, "Cancel")
     user.fill("1" + Keys.ENTER, "of 2")  # "All unshipped units" is preselected
     if not javascript:
-        assert user.invalid_field() == ("1", 'You entered units: choose "Only these units", or clear them')
+        assert user.invalid_field() == (
+            "1",
+            'You entered quantities but chose to cancel all units: choose "Only these units", or clear the quantities',
+        )
         user.check("Only these units")
         user.click_button("Review")
     user.confirm(f"Cancel 1 {TIMES} TEA and release EUR 25.00")

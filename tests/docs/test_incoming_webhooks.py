@@ -37,7 +37,7 @@ def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -
         PYTHONWARNINGS=os.environ.get("PYTHONWARNINGS", ""),
     )
     assert "kept" in result.stdout
-    assert "1 in the last day" in result.stdout
+    assert "1 webhook(s) received in the last day" in result.stdout
 
 
 def test_every_documented_stripe_event_is_handled() -> None:

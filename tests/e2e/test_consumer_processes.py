@@ -34,4 +34,4 @@ def test_valid_order_is_accepted_and_invalid_messages_are_dead_lettered(program:
     assert "\x1b" not in listing
     doctor = {entry["check"]: entry for entry in program.call("doctor", "--json").json()}
     assert (doctor["dead letters"]["state"], doctor["dead letters"]["why"]) == ("warn", "2")
-    assert doctor["dead letters"]["fix"] == "orderwright dlq list"
+    assert doctor["dead letters"]["fix"] == "review the dead letters with `orderwright dlq list`"

@@ -35,7 +35,7 @@ def edit(program: Program, editor: Path) -> "subprocess.CompletedProcess[bytes]"
 @pytest.mark.parametrize(
     ("script", "expected_output", "expected_count"),
     [
-        ('printf "}" >> "$2"', b"letter 2 is the edited copy of 1", 2),
+        ('printf "}" >> "$2"', b"letter 2 is the edited copy of dead letter 1", 2),
         ("true", b"nothing was changed", 1),
         ('echo "nonsense" > "$2"; exit 3', b"exited with an error; nothing was changed", 1),
     ],

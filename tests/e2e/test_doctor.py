@@ -82,7 +82,10 @@ def test_jobs_behind_an_open_breaker_are_not_reported_as_overdue(with_orders: Pr
     report = {finding["check"]: finding for finding in with_orders.call("doctor", "--json").json()}
     assert "oldest run" not in report
     assert report["breaker risk"]["state"] == "warn"
-    assert report["breaker risk"]["fix"] == "orderwright breakers auto risk --reason ..."
+    assert (
+        report["breaker risk"]["fix"]
+        == "Return the breaker to automatic control. Run: orderwright breakers auto risk --reason ..."
+    )
     assert re.fullmatch(
         r"forced open since [0-9: -]{16} UTC by cli:.+: fraud alarm; 5 jobs waiting", report["breaker risk"]["why"]
     )

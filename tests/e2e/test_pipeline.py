@@ -126,7 +126,7 @@ def test_second_signal_exits_immediately(
 def test_worker_requires_a_gateway_url(program: Program) -> None:
     result = program.call("worker")
     assert result.code == 3
-    assert "gateway_url is not set" in result.err
+    assert "neither `gateway_url` nor" in result.err
 
 
 def test_unmigrated_database_error_suggests_migrate_up(standalone: Program, empty_database: str) -> None:

@@ -46,7 +46,7 @@ def test_each_parcel_has_its_own_window_which_staff_can_override(stocked):
     stocked.ship(outcome=None)
     stocked.store.clock.advance(timedelta(days=31))
     assert stocked.do(c.CreateReturn("o1", lines={1: 3}))
-    with pytest.raises(CommandRefused, match="30 days after delivery has ended for line 2"):
+    with pytest.raises(CommandRefused, match="30 days after delivery has ended for order line 2"):
         stocked.do(c.CreateReturn("o1", lines={2: 1}))
     assert stocked.do(c.CreateReturn("o1", lines={2: 1}, override_window=True))
 

@@ -34,5 +34,5 @@ def test_payment_service_takes_precedence_over_gateway_url() -> None:
 
 @pytest.mark.parametrize("service", ["stripe", "gift_cards:gateway"])
 def test_service_without_ledger_api_is_a_configuration_error(service: str) -> None:
-    with pytest.raises(Misconfigured, match=f"payment_service {service} provides no statement"):
+    with pytest.raises(Misconfigured, match=f"payment service `{service}` provides no statement"):
         gateway(payment_service=service).statement(None)

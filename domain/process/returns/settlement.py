@@ -79,13 +79,11 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
 def _require_known_payment(paid: OrderView) -> None:
     if paid.payment.has_open_dispute():
         raise CommandRefused(
-            "the payment is disputed, so a refund or replacement could compensate the customer twice; "
-            "settle after the decision (goods can be received now)"
+            "the payment is disputed, so a refund or replacement could compensate the customer twice; you "
+            "can receive the returned goods now, but settle the return only after the dispute is decided"
         )
     if paid.payment.needs_sync():
-        raise CommandRefused(
-            "a worker must first read the payment's latest changes from the payment provider; try again later"
-        )
+        raise CommandRefused("the payment is waiting to be synchronized with the payment provider; try again later")
 
 
 def _covered_by_earlier_refunds(
@@ -116,7 +114,8 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
     """A replacement order needs no check, because only its returns can compensate its units."""
     if not view.returns.link and (excess := quantities - _uncompensated(view)):
         raise CommandRefused(
-            f"already refunded: {format_units(units_of(view, excess))}; choose 'deduct' to settle only the rest",
+            f"some of these units are already refunded: {format_units(units_of(view, excess))}; choose "
+            "'deduct' to refund or replace only the other units",
             field="earlier_refunds",
         )
 
@@ -128,8 +127,9 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
         raise CommandRefused("these goods are already refunded; the customer must place a new order to get them")
     if amount and terms.earlier_refunds is EarlierRefunds.DEDUCT and not settled.already_refunded:
         raise CommandRefused(
-            f"{format_money(_money(view, amount))} cannot be deducted from a free replacement; "
-            "refund the rest instead, or choose 'ignore'",
+            f"the earlier refund of {format_money(_money(view, amount))} cannot be deducted from a free "
+            "replacement; refund the rest instead, or choose 'ignore' if that refund was for something "
+            "else",
             field="earlier_refunds",
         )
 
@@ -138,10 +138,11 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     placed, units = require_placed(paid), units_of(paid, by_line(settled.units))
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
     value = refunds.price(paid, units, shipping)
-    if terms.fee > value or terms.fee % placed.amount_step:
+    if terms.fee > value:
+        raise CommandRefused(f"the fee must not exceed the refund of {format_money(_money(paid, value))}", field="fee")
+    if terms.fee % placed.amount_step:
         raise CommandRefused(
-            f"must be at most the refund of {format_money(_money(paid, value))} "
-            f"and a multiple of {format_money(_money(paid, placed.amount_step))}",
+            f"the payment gateway accepts only multiples of {format_money(_money(paid, placed.amount_step))}",
             field="fee",
         )
     due, external, own = value - terms.fee, 0, 0
@@ -168,8 +169,8 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     paid = extend(paid, stream, [credit])  # makes replaced units refundable again
     if unpaid := quantities - refunds.refundable_units(paid):
         raise CommandRefused(
-            f"no payment was captured for {format_units(units_of(paid, unpaid))}; wait for the capture or, if the "
-            "goods were paid elsewhere or written off, settle without a refund"
+            f"no payment was captured for {format_units(units_of(paid, unpaid))}; wait until the payment "
+            "is captured, or settle without a refund if the goods were paid elsewhere or written off"
         )
     return changes + refunds.approve_refund(
         paid,

@@ -35,8 +35,8 @@ def resolve_manually(
     """
     if taken and key.step is not Step.AUTHORIZE:
         raise CommandRefused(
-            "only an authorization can be resolved as already captured; omit this option unless the failed "
-            "step is the payment authorization",
+            "only an authorization can be marked as captured, and the failed step is not a payment "
+            "authorization; omit the `captured` option",
             field="taken",
         )
     if is_rejected_refund(view, key):

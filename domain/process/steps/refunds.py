@@ -74,8 +74,8 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
             amount, owed = at_gateway, amount - at_gateway
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
         raise CommandRefused(
-            "cannot refund this amount: part of it was already returned another way, or pays for unshipped "
-            "goods; to refund unshipped goods, cancel them instead",
+            "cannot refund this amount: part of it was already paid back to the customer another way, or "
+            "is the payment for unshipped goods; to refund unshipped goods, cancel them instead",
             field="amount",
         )
     command = payments.PromiseRefund(
@@ -105,13 +105,14 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
 def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
     if view.returns.link:
         raise CommandRefused(
-            "this order is a free replacement; create a return for it or resolve its parcel, which refunds the payment "
-            f"of order {decode_id(view.paid_order_id())}"
+            "this order is a free replacement and has no payment; to refund the payment of order "
+            f"{decode_id(view.paid_order_id())}, create a return for this replacement or use `parcels "
+            "refund`"
         )
     if everything and view.returns.replaced(view.order_id):
         raise CommandRefused(
-            "some units were replaced, so a full refund would compensate the customer twice; refund other lines or "
-            "an amount, or create a return for the replacement order"
+            "some units were replaced, so a full refund would compensate the customer twice; refund only "
+            "the other order lines or a specific amount, or create a return for the replacement order"
         )
 
 

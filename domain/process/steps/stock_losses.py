@@ -32,7 +32,8 @@ def allocations_to_remove(stock: Stock, loss: Adjust, spared: Collection[str]) -
             missing -= removed[parcel_id]
     if missing > 0:
         raise CommandRefused(
-            f"{missing} unit(s) are in parcels awaiting a response from the carrier or warehouse; try again later",
+            f"cannot reduce the stock yet: {missing} unit(s) are in parcels awaiting a response from the "
+            "carrier or warehouse; try again later",
             field="quantity",
         )
     return removed

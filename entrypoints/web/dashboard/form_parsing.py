@@ -53,7 +53,9 @@ def parse_major_units(text: str, currency: str, *, field: str = "amount", allow_
     whole, separator, fraction = match.groups("") if match else ("", "", "")
     if not whole or len(fraction) > decimals or (separator == "," and len(fraction) == 3):
         example = f"1200 or 12.{'5'.ljust(decimals, '0')}" if decimals else "1200"
-        raise CommandRefused(f"enter {currency} without thousands separators, such as {example}", field=field)
+        raise CommandRefused(
+            f"enter the amount in {currency} without thousands separators, such as {example}", field=field
+        )
     if not (amount := int(whole + fraction.ljust(decimals, "0"))) and not allow_zero:
         raise CommandRefused("must be more than zero", field=field)
     return amount

@@ -73,7 +73,10 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
     if scope == "lines" and not selected:
         raise CommandRefused("enter the units to cancel, or choose all unshipped units", field="lines")
     if scope != "lines" and selected:
-        raise CommandRefused('you entered units: choose "Only these units", or clear them', field="lines")
+        raise CommandRefused(
+            'you entered quantities but chose to cancel all units: choose "Only these units", or clear the quantities',
+            field="lines",
+        )
     reason = choice(context.request, "reason", CancelReason)
     command = CancelOrder(order_id, lines=selected or None, reason=reason, note=note(context.request))
     return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}")
@@ -148,7 +151,7 @@ def _refund_amount(context: RequestContext, order_id: str) -> int | None:
     """Parse `amount_major`, or the `amount` field of earlier releases, in which `500` means minor units."""
     major, legacy = (context.request.form.get(name, "").strip() for name in ("amount_major", "amount"))
     if major and legacy:
-        raise CommandRefused("send either amount_major or amount, not both", field="amount")
+        raise CommandRefused("send either `amount_major` or `amount`, not both", field="amount")
     if not (major or legacy):
         return None
     currency = context.services.handler.currency(parse_id(order_id))

@@ -35,6 +35,6 @@ def create_alert_mailer(url: str, *, password: str = "", sender: str, to: str, d
     """Create the alert mailer. Raise `Misconfigured` for invalid server settings or addresses."""
     from_address, address = parse_sender(sender), mailbox(to)
     if address is None:
-        raise Misconfigured(f"alert_mail must be an email address such as staff@shop.example, got {to!r}")
+        raise Misconfigured(f"the setting alert_mail must be an email address such as staff@shop.example, got {to!r}")
     server = mail_server(url, password=password, client=from_address.mailbox.domain)
     return AlertMailer(SmtpPool(server, threads=1, deadline_s=deadline_s), from_address, address)

@@ -44,7 +44,10 @@ def mail_server(url: str, *, password: str, client: str, tls: ssl.SSLContext | N
     if user and security == "none" and not is_loopback(host):
         raise Misconfigured("cannot log in to a mail server without TLS: use smtps://, or remove the user from the URL")
     if bool(user) != bool(password):
-        raise Misconfigured("set both a user in the mail server URL and mail_password, or neither")
+        raise Misconfigured(
+            "logging in to the mail server needs both a user in the server URL and the `mail_password` "
+            "setting; set both, or neither"
+        )
     return MailServer(
         host=host,
         port=port or _PORTS[security],
@@ -63,7 +66,7 @@ def _split(url: str) -> tuple[SplitResult, int | None]:
     except ValueError:
         raise Misconfigured(_INVALID_URL_MESSAGE) from None
     if parts.password is not None:
-        raise Misconfigured("the mail server URL must not contain a password: set mail_password instead")
+        raise Misconfigured("the mail server URL must not contain a password: set `mail_password` instead")
     if not parts.hostname or parts.path.strip("/") or parts.query or parts.fragment:
         raise Misconfigured(_INVALID_URL_MESSAGE)
     return parts, port

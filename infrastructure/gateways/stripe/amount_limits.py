@@ -38,9 +38,9 @@ def validate_payable(amount: Money, token: str) -> None:
     if not isinstance(payment_method, SavedMethod):
         return
     if units >= 10 ** _MAX_DIGITS.get(currency, DEFAULT_MAX_DIGITS):
-        raise CommandRefused(f"exceeds Stripe's maximum charge amount for {currency}", field="total")
+        raise CommandRefused(f"the order total exceeds Stripe's maximum charge amount for {currency}", field="total")
     if units < _MIN_AMOUNTS.get(currency, 1):
-        raise CommandRefused(f"is below Stripe's minimum charge amount for {currency}", field="total")
+        raise CommandRefused(f"the order total is below Stripe's minimum charge amount for {currency}", field="total")
 
 
 def _validate_token(token: str) -> SavedMethod | str:

@@ -36,7 +36,7 @@ def require_free_names(connection: Connection, model: Projection) -> None:
     tables = [table.name for table in model.tables]
     arguments = {"name": model.name, "tables": tables, "schema": TableDdl(connection).live_schema}
     if taken := connection.execute(_VERSIONS["taken_names"], arguments).fetchone():
-        raise Misconfigured(f"{model.name}: the table name {taken[0]} is already in use; choose another")
+        raise Misconfigured(f"{model.name}: the table name {taken[0]} is already in use; choose another table name")
 
 
 def drop(dsn: str, name: str, *, keep_live: bool) -> None:

@@ -34,8 +34,8 @@ def connect_dedicated(dsn: str, *, application: str) -> Connection:
     if database.is_pooled(connection):
         connection.close()
         raise Misconfigured(
-            "the database is behind a connection pooler: this command needs a dedicated session; "
-            "set direct_url to a URL that bypasses the pooler"
+            "the database is behind a connection pooler: this command needs a dedicated session; set "
+            "`direct_url` to a URL that bypasses the pooler"
         )
     return connection
 

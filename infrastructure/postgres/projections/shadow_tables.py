@@ -98,8 +98,9 @@ class ShadowTables:
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(
-                f"{names}: the search path does not resolve to the shadow tables (the copies that a replay "
-                "fills); nothing was written. Check search_path in PostgreSQL"
+                f"{names}: the replay stopped because PostgreSQL's search path does not resolve these "
+                "names to the table copies being rebuilt; nothing was written. Check the `search_path` "
+                "setting in PostgreSQL"
             )
         self.stop = apply(self._connection, self.model, page.events)
         return self.stop

@@ -104,7 +104,9 @@ class TableDdl:
 
     def _has_dependents(self, name: str) -> bool:
         if keys := self._catalog("foreign_keys", self.live(name)):  # deleting rows could cascade to the user's data
-            raise CommandRefused(f"the foreign key {keys[0][0]} prevents replacing {name}: drop it, then retry")
+            raise CommandRefused(
+                f"the foreign key {keys[0][0]} prevents replacing {name}: drop the foreign key, then retry"
+            )
         return bool(self._catalog("has_dependents", self.live(name))[0][0])
 
     def _back_up(self, name: str, schema: str | None) -> None:

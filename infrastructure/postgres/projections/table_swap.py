@@ -104,7 +104,9 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
 
 def _require_running(shadow: ShadowTables) -> None:
     if shadow.stop:
-        raise CommandRefused(f"nothing was rolled back, because the previous version fails at {shadow.stop.reason}")
+        raise CommandRefused(
+            f"nothing was rolled back, because the previous version of the projection fails at {shadow.stop.reason}"
+        )
 
 
 def _switch(connection: Connection, shadow: ShadowTables, new: versions.Version, pages: EventPageReader | None) -> None:
@@ -133,7 +135,10 @@ def _switch(connection: Connection, shadow: ShadowTables, new: versions.Version,
         ddl.retire(table, keep_in=keep_in)
     for table in new.tables:
         if table not in old.tables and ddl.exists(ddl.live(table)):
-            raise CommandRefused(f"{name} needs the table name {table}, which is in use: rename that table, then retry")
+            raise CommandRefused(
+                f"the projection {name} needs the table name {table}, which is in use: rename the existing "
+                "table, then retry"
+            )
         ddl.promote(table, shadow.schema, keep_in=keep_in)
     versions.discard(connection, name, "build" if is_build else "previous")
     versions.save(connection, name, "live", new)

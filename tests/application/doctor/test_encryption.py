@@ -31,7 +31,9 @@ def problems(database: str) -> Callable[..., list[tuple[str, str]]]:
 def test_development_key_is_reported_until_replaced(problems: Callable[..., list[tuple[str, str]]]) -> None:
     [(state, fix)] = problems()
     assert (state, "customers master-key" in fix) == ("warn", True)
-    assert problems(master_key=KEY) == [("warn", "orderwright customers rewrap")]
+    assert problems(master_key=KEY) == [
+        ("warn", "re-encrypt them with the current master key: run `orderwright customers rewrap`")
+    ]
 
 
 def test_previous_master_key_is_reported_until_all_keys_are_rewrapped(
@@ -39,7 +41,9 @@ def test_previous_master_key_is_reported_until_all_keys_are_rewrapped(
 ) -> None:
     assert problems(master_key=KEY) == []
     changed = {"master_key": NEW_KEY, "former_master_key": KEY}
-    assert problems(**changed) == [("warn", "orderwright customers rewrap")]
+    assert problems(**changed) == [
+        ("warn", "re-encrypt them with the current master key: run `orderwright customers rewrap`")
+    ]
     with Runtime(load({"database_url": database, **changed}, environment={})[0]) as runtime:
         assert runtime.customers.rewrap(on_progress=lambda _done, _total: None, stopping=lambda: False) == 1
     assert problems(master_key=NEW_KEY) == []
@@ -49,4 +53,4 @@ def test_previous_master_key_is_reported_until_all_keys_are_rewrapped(
 
 def test_unencrypted_personal_data_is_reported(problems: Callable[..., list[tuple[str, str]]], database: str) -> None:
     execute(database, INSERT_PLAINTEXT_ORDER)
-    assert problems(master_key=KEY) == [("warn", "orderwright customers encrypt, as the database owner")]
+    assert problems(master_key=KEY) == [("warn", "run `orderwright customers encrypt` as the database owner")]

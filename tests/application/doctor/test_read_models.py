@@ -41,5 +41,5 @@ def test_corrupted_rows_are_detected(runtime: Runtime, database: str, corruption
     with psycopg.connect(database) as connection:
         connection.execute(corruption)
     finding = health_checks(runtime).order_rows()[0]
-    assert (finding.state, finding.fix.split()[:2]) == ("fail", ["orderwright", "replay"])
+    assert (finding.state, "`orderwright replay " in finding.fix) == ("fail", True)
     assert "does not match the events for #1001" in finding.why

@@ -41,7 +41,7 @@ def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
     [finding] = health_checks(waiting).planning()
     assert finding.state == "warn"
     assert "2 orders" in finding.why
-    assert finding.fix == "orderwright worker"
+    assert finding.fix == "run `orderwright worker`"
 
 
 def test_stall_names_the_hung_worker(waiting: Runtime) -> None:

@@ -213,7 +213,7 @@ def test_size_limits_are_enforced(path):
         archive.writestr("xl/sharedStrings.xml", bytes(33 * 2**20))
     with pytest.raises(CommandRefused, match="more than 32 MB"):
         read(path)
-    with pytest.raises(CommandRefused, match="limit for a mapping"):
+    with pytest.raises(CommandRefused, match="limit for a column mapping file"):
         read(path, "#" * 70_000)
     path.write_text("a,b," * 500_000)
     with pytest.raises(CommandRefused, match="does not end"):

@@ -84,7 +84,7 @@ def test_state_outside_the_tables_is_detected():
         (lambda: Table("t", {"id": "varchar"}, key=["id"]), "unknown type 'varchar'"),
         (lambda: Table("t", {"id": "text"}, key=["sku"]), "list of the table's columns"),
         (lambda: handles(events.Money), "takes event classes"),
-        (lambda: project(type("Empty", (Projection,), {"name": "empty"}), []), "at least one Table"),
+        (lambda: project(type("Empty", (Projection,), {"name": "empty"}), []), "at least one `Table`"),
     ],
 )
 def test_an_invalid_declaration_is_rejected(declare, message):

@@ -153,7 +153,7 @@ def test_a_line_break_in_a_variable_is_refused(value: str) -> None:
 
 
 def test_an_empty_list_of_warehouses_is_refused() -> None:
-    with pytest.raises(Misconfigured, match="at least one is required"):
+    with pytest.raises(Misconfigured, match="at least one warehouse is required"):
         load(environment={"ORDERWRIGHT_WAREHOUSES": ";"})
 
 

@@ -77,7 +77,7 @@ def test_each_order_of_a_batch_has_its_own_outcome(client):
     outcomes = client.submit_many([order, b"{},{}", largest, order, changed, largest + " ", document(total=1)])
     assert list(map(type, outcomes)) == [Accepted, Refused, Accepted, AlreadyKnown, Refused, Refused, Refused]
     assert outcomes[4].is_known
-    with pytest.raises(CommandRefused, match="call submit for a single order"):
+    with pytest.raises(CommandRefused, match="call `submit` for a single order"):
         client.submit_many(order)
     with pytest.raises(Refusal) as refusal:
         client.submit(document(order_id="2", total=1))
@@ -114,7 +114,7 @@ def test_orders_are_listed_by_customer_in_pages(client, database):
 def test_stock_at_an_unconfigured_warehouse_is_refused_and_not_available(client, database, monkeypatch):
     delivery = commands.ReceiveDelivery("d1", [("MAIN", "cup", 5), ("OLD", "cup", 2)])
     for command in (delivery, commands.AdjustStock("OLD", "cup", 1, reason="found")):
-        with pytest.raises(CommandRefused, match="'OLD' is not in the warehouses setting"):
+        with pytest.raises(CommandRefused, match="'OLD' is not in the `warehouses` setting"):
             client.execute(command)
     monkeypatch.delenv("ORDERWRIGHT_WAREHOUSES")
     with Client.connect(database) as without_settings:

@@ -77,7 +77,7 @@ def test_list_is_paginated_and_groups_count_by_cause(dlq: DlqCli) -> None:
     first = dlq.call("list", "--limit", "700", "--output", "jsonl")
     ids = [json.loads(line)["id"] for line in first.stdout.splitlines()]
     assert ids == list(range(1200, 500, -1))
-    assert "100 of 1200; next page: --before 1101" in dlq.call("list").stderr
+    assert "100 of 1200 dead letters shown; pass --before 1101 for the next page" in dlq.call("list").stderr
     assert [row["id"] for row in dlq.data("list", "--before", "3")] == [2, 1]
     [group] = dlq.data("groups")
     assert (group["letters"], group["where"]) == (1200, "ow_orders")
@@ -124,7 +124,7 @@ def test_edited_message_is_retried_and_recorded_in_history(dlq: DlqCli) -> None:
     assert "are invalid" in refused.stderr
     edited = dlq.call("edit", str(dead_letter_id), "--file", "-", "--reason", "a brace", "--retry", stdin=order_line(1))
     assert edited.exit_code == 0, edited.stderr
-    assert "letter 2 is the edited copy of 1" in edited.stderr
+    assert "letter 2 is the edited copy of dead letter 1" in edited.stderr
     assert "sent to ow_orders" in edited.stderr
     with connect(BrokerSettings(url="pgmq://", dsn=dlq.dsn)).publisher() as publisher:
         assert publisher.depth("ow_orders") == 1

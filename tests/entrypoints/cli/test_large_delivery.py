@@ -13,7 +13,7 @@ def test_file_above_the_limit_is_booked_once_in_parts(database, tmp_path, monkey
     arguments = ["stock", "receive", "--file", str(path), "--delivery", "d1"]
     first, repeat = (CliRunner().invoke(app, arguments, env={"DATABASE_URL": database}) for _ in range(2))
     assert (first.exit_code, repeat.exit_code) == (0, 0)
-    assert "recording the delivery in 2 parts" in first.stderr
+    assert "it is recorded in 2 parts" in first.stderr
     assert "3 booked earlier" in repeat.stderr
     with psycopg.connect(database) as connection:
         assert connection.execute("SELECT data -> 'quantity' FROM events ORDER BY stream").fetchall() == [

@@ -53,7 +53,7 @@ def test_service_in_test_mode_is_checked() -> None:
         (["payment", f"{THIS_MODULE}:Live", "--sandbox"], REFUSED, "live mode"),
         (["payment", STATELESS_GATEWAY], REFUSED, "pass --sandbox"),
         (["carrier", "manual"], REFUSED, "there is no external service to call"),
-        (["warehouse"], REFUSED, "parcels are handed over directly to the carrier"),
+        (["warehouse"], REFUSED, "there is no warehouse service to call"),
         (["risk", f"{THIS_MODULE}:nobody"], REFUSED, "cannot be loaded: AttributeError"),
         (["mail", f"http://{CLOSED_ADDRESS}"], UNREACHABLE, "cannot connect to"),
     ],

@@ -56,7 +56,7 @@ def test_serves_until_sigterm(tmp_path: Path, database: str) -> None:
         ),
         (["--host=192.0.2.1"], {"service_token": "t"}, 3, "cannot listen on 192.0.2.1:8080: Cannot assign"),
         ([], {}, 3, "stripe_webhook_secret or service_token"),
-        ([], {"stripe_webhook_secret": "whsec_1"}, 3, "payment_service is not stripe"),
+        ([], {"stripe_webhook_secret": "whsec_1"}, 3, "`payment_service` is not `stripe`"),
         ([], {"stripe_webhook_secret": "sk_test_1", "payment_service": "stripe"}, 3, "must start with whsec_"),
     ],
 )

@@ -128,7 +128,12 @@ def client_of(*ports: int, deadline_s: float = 0.5) -> Etcd:
             Misconfigured,
             "etcd_user: etcdserver: permission",
         ),
-        (400, b'{"code":3,"message":"etcdserver: user name is empty"}', Misconfigured, "etcd_user: .*name is empty"),
+        (
+            400,
+            b'{"code":3,"message":"etcdserver: user name is empty"}',
+            Misconfigured,
+            "`etcd_user` setting: .*name is empty",
+        ),
         (
             401,
             b'{"code":16,"message":"etcdserver: invalid auth token"}',
@@ -271,7 +276,7 @@ def test_untrusted_server_certificate_is_rejected(tls_cluster: EtcdCluster) -> N
     untrusted_ca = tls_cluster.certificates.untrusted_ca().ca
     with (
         closing(tls_client(tls_cluster, ca=untrusted_ca)) as client,
-        pytest.raises(Misconfigured, match=r"cannot verify .* against etcd_ca"),
+        pytest.raises(Misconfigured, match=r"cannot verify .* against the CA certificate in the `etcd_ca` setting"),
     ):
         client.get("a")
 
@@ -312,7 +317,10 @@ def test_authentication_requires_a_password_and_a_certificate_without_common_nam
         with pytest.raises(Misconfigured, match="authentication failed") as caught:
             client.get(client.key("a"))
         assert "wrong" not in str(caught.value)
-    with closing(tls_client(with_users, **options)) as client, pytest.raises(Misconfigured, match="rejected etcd_user"):
+    with (
+        closing(tls_client(with_users, **options)) as client,
+        pytest.raises(Misconfigured, match="rejected the user in the `etcd_user` setting"),
+    ):
         client.get(client.key("a"))
     with (
         closing(tls_client(with_users, prefix="our")) as client,

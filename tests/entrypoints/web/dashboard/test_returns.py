@@ -30,7 +30,7 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     admin.follow(admin.submit("/order/o1", "/create-return/", **{"line-1": "2"}))
     catch_up(database)
     fields = {"damaged-1": "1", "resolution": "refund"}
-    assert "Fee: enter EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
+    assert "Fee: enter the amount in EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
     review = admin.review("/returns?status=approved", "/receive-return/", fee="2.50", **fields)
     assert "Receive 2 units (1 written off), settle 2 x cup and refund EUR 17.50, add 1 x cup" in text(review)
     assert not shop.view("o1").payment.refunds

@@ -208,7 +208,7 @@ def test_unsafe_changes_are_rejected(database):
         with pytest.raises(Misconfigured, match="table name events is already in use"):
             replay(database, TakesEvents())
         install(database, Receipts())
-    with pytest.raises(CommandRefused, match="increase its version to 2"):
+    with pytest.raises(CommandRefused, match="increase `version` to 2"):
         replay(database, SameVersion())
     with pytest.raises(Misconfigured, match="only built-in projections"):
         partition(database, 2, [DailyRevenue()])
