@@ -79,7 +79,9 @@ class UpdateContract:
         overhead = len('{"text":""}')
         fits: dict[str, Value] = {"text": "x" * (DOCUMENT_LIMIT - overhead)}
         assert put(store, fits).values == fits
-        with pytest.raises(CommandRefused, match="values: has 65537 bytes, but the limit is 65536"):
+        with pytest.raises(
+            CommandRefused, match="values: the settings document has 65537 bytes, but the limit is 65536"
+        ):
             put(store, {"text": "x" * (DOCUMENT_LIMIT - overhead + 1)})
         assert store.read().values == fits
 
