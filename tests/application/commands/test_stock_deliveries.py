@@ -120,7 +120,7 @@ def test_rows_of_one_sku_are_summed():
         (itertools.repeat(("north", "cup", 1)), "more than 10,000 rows"),
         ([("north", "cup", 5), ("north", "cup", -1)], "item 2: quantity"),
         ([("no rth", "cup", 1)], "item 1: warehouse"),
-        ({"cup": 1}, "item 1: must be like"),
+        ({"cup": 1}, "item 1: must be a tuple"),
     ],
 )
 def test_an_invalid_delivery_is_rejected(items, error):
