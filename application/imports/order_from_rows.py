@@ -90,7 +90,8 @@ class TableOrder(ExportedOrder):
             values = [row[index].casefold() for row in self._rows if row[index]]
             if not values and "" not in rules:
                 raise CommandRefused(
-                    "this column is empty; check that no row of the order is missing", field=self._layout.names[index]
+                    "the order has no value in this column; check that the file has all rows of the order",
+                    field=self._layout.names[index],
                 )
             for value in values or [""]:
                 reasons.add(rules.get(value, rules["*"]))
@@ -111,7 +112,7 @@ class TableOrder(ExportedOrder):
         if self._conflict is not None:
             advice = "check for two orders with one ID, or move this column to the mapping's [line] section"
             raise CommandRefused(
-                f"this column differs between the rows of the order; {advice}", field=layout.names[self._conflict]
+                f"the order's rows have different values in this column; {advice}", field=layout.names[self._conflict]
             )
         ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
         if self._encoding_guessed:
@@ -139,7 +140,8 @@ class TableOrder(ExportedOrder):
         self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
         if self._fields.get("total") == "":
             raise CommandRefused(
-                "this column is empty; check that no row of the order is missing", field=mapping.order["total"][0]
+                "the order has no value in this column; check that the file has all rows of the order",
+                field=mapping.order["total"][0],
             )
         if self._sum(order, column("outstanding")) < 0:
             raise TotalMismatch(

@@ -1,7 +1,7 @@
 """Read user-supplied text files in the encodings that Windows, spreadsheets and editors produce.
 
 A byte order mark (BOM) is skipped. UTF-16 and UTF-32 are detected by their BOM or by the positions of NUL bytes. Legacy
-encodings cannot be detected, so the caller must name them. Otherwise `read_text` rejects the file, and the `TextLines`
+encodings cannot be detected. `read_text` rejects such files. Unless the caller names an encoding, the `TextLines`
 reader assumes Windows-1252, which is safe for IDs and numbers but may garble other text.
 """
 

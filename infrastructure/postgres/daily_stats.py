@@ -1,4 +1,4 @@
-"""Computes order counts, payment totals and the backlog for the daily summary email, without reading personal data.
+"""Computes order counts, payment totals and the backlog for the daily summary email.
 
 Reads no personal data.
 """

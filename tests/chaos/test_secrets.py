@@ -39,6 +39,10 @@ SECRETS: Mapping[str, str] = {
     "previous_master_key": "canary-of-the-former-key, 32 characters and more",
     "service_token": "canary-of-the-gateway",
     "etcd_password": "canary-of-etcd",
+    "api_token": "canary-of-the-api",
+    "easypost_api_key": "EZTKcanaryOfEasyPost",
+    "easypost_webhook_secret": "canary-of-easypost-webhooks",
+    "outbox_url": f"postgresql://somebody:canary-of-outbox@{UNREACHABLE}/shop",
     "direct_url": f"postgresql://somebody:canary-of-direct@{UNREACHABLE}/shop",
     "replica_url": f"postgresql://somebody:canary-of-replica@{UNREACHABLE}/shop",
     "keys_url": f"postgresql://somebody:canary-of-keys@{UNREACHABLE}/shop",
@@ -109,6 +113,12 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
             for fault in (
                 *overrides[1:],
                 unreachable,
+                environment(
+                    carrier_service="easypost",
+                    warehouse_service="manual",
+                    easypost_url=echo_url,
+                    **{name: SECRETS[name] for name in ("easypost_api_key", "easypost_webhook_secret", "outbox_url")},
+                ),
                 environment(**{name: SECRETS[name] for name in SECRETS if name not in BASE_SECRETS}),
             ):
                 _run_commands(shop, fault, "doctor")
