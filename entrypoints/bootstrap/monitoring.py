@@ -31,7 +31,7 @@ class Monitoring:
         """Listen on `metrics_address`, if set. Return the heartbeat for the process to use. Raises `Misconfigured`."""
         if not self._settings.metrics_address:
             return heartbeat
-        from orderwright.infrastructure.monitoring.process_metrics import HeartbeatMetrics, metrics_server
+        from orderwright.infrastructure.monitoring.metrics_server import HeartbeatMetrics, metrics_server
 
         host, ports = parse_metrics_address(self._settings.metrics_address)
         self._registry = self._exit_stack.enter_context(metrics_server(host, ports))

@@ -8,8 +8,8 @@ from prometheus_client import CollectorRegistry
 from orderwright.application.settings.startup_settings import load, parse_metrics_address
 from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
+from orderwright.infrastructure.monitoring.metrics_server import HeartbeatMetrics, metrics_server
 from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector
-from orderwright.infrastructure.monitoring.process_metrics import HeartbeatMetrics, metrics_server
 from tests.servers.ports import reserve_ports
 
 
