@@ -133,7 +133,8 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
         raise CommandRefused(f"{name} must be a whole number, such as 12, not {text[:10]!r}", field=location)
     if abs(units) > MAX_UNITS:
         raise CommandRefused(
-            f"{name} exceeds the limit of {MAX_UNITS:,}; check whether it is a barcode", field=location
+            f"{name} exceeds the limit of {MAX_UNITS:,}; check whether a barcode was entered in this cell by mistake",
+            field=location,
         )
     if units < 0 and not signed:
         raise CommandRefused(f"{name} must not be negative, but is {units}", field=location)
@@ -142,7 +143,11 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
 
 def _parse_id(text: str, name: str, location: str) -> str:
     if _SCIENTIFIC_NOTATION.fullmatch(text):
-        raise CommandRefused(f"the {name} was shortened by a spreadsheet: format its column as text", field=location)
+        raise CommandRefused(
+            f"the {name} was shortened by a spreadsheet to scientific notation; format the column as text "
+            "and enter the full value again",
+            field=location,
+        )
     if text.startswith('="') and text.endswith('"'):  # exports write ="007" to keep leading zeros in Excel
         text = text[2:-1]
     return id_encoding.encode_id(id_encoding.validate_id(text, f"{location}: {name}"))
@@ -188,9 +193,8 @@ def _lines(row: Row) -> list[tuple[int, int]]:
         repr(name[:40]) for name in row.unrecognized if not _ORDER_DETAILS.fullmatch(normalize_header(name))
     ]:
         raise CommandRefused(
-            "this row would cancel the whole order, ignoring the unrecognized columns "
-            f"{', '.join(unknown[:10])}; remove those columns, or select units with the columns `line` and "
-            "`quantity`",
+            f"this row has values in the unrecognized columns {', '.join(unknown[:10])}. To cancel the whole "
+            "order, remove those columns. To cancel part of it, use the columns `line` and `quantity`",
             field=row.location,
         )
     return []

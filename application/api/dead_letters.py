@@ -72,7 +72,9 @@ def resolve_dead_letter(
     """
     if not happened and (reference or captured):
         raise CommandRefused(
-            "omit `reference` and `captured` if the call to the external service did not take effect", field="happened"
+            "`reference` and `captured` describe a service call that took effect, so omit them when "
+            "`happened` is false",
+            field="happened",
         )
     manager, operator = context.backend.dead_letters(), Operator(by=context.actor, reason=reason)
     return _result(context, manager.resolve(dead_letter_id, happened, reference.strip(), operator, taken=captured))

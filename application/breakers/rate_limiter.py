@@ -1,7 +1,7 @@
 """Rate limiter that caps how many jobs per second all workers together start for an external service.
 
-A worker takes one token from a shared token bucket for each rate-limited job. It always takes these jobs from the job
-queue, oldest first, so a new job cannot skip ahead. A failed call still counts toward the job's retry limit.
+A worker takes one token from a shared token bucket before it starts a rate-limited job. Jobs that exceed the limit
+wait in the job queue, and the oldest job starts first when a token becomes available.
 """
 
 from collections.abc import Mapping
@@ -23,7 +23,10 @@ class CallRates(Protocol):
 
 
 class RateLimiter:
-    """`Grants` implementation that applies rate limits on top of the circuit breakers."""
+    """`Grants` implementation that applies rate limits on top of the circuit breakers.
+
+    Rate limiting does not change retries: each failed service call uses one of the attempts that its job is allowed.
+    """
 
     def __init__(self, breakers: Grants, buckets: CallRates) -> None:
         self._breakers = breakers

@@ -37,7 +37,7 @@ class DismissItem(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.item in view.process.dismissed:
             return ()
-        item = _find(order_items(view), self.item, "open item")
+        item = _find(order_items(view), self.item, "open item with the key")
         if not item.kind.dismissible:
             raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
         note = context.encrypt(view, self.note)
@@ -85,7 +85,7 @@ class SettleMoneyOwed(OrderCommand):
         return self.item in before - after
 
     def _owed(self, view: OrderView) -> Item:
-        return _find(money_owed(view), self.item, "money owed under")
+        return _find(money_owed(view), self.item, "amount owed with the key")
 
 
 def _required_note(text: str) -> str:
@@ -99,4 +99,4 @@ def _find(items: Sequence[Item], key: str, noun: str) -> Item:
         if item.key == key:
             return item
     current = ", ".join(f"{item.key} ({item.tag})" for item in items) or "none"
-    raise CommandRefused(f"the order has no {noun} {key!r}; available items: {current}", field="item")
+    raise CommandRefused(f"the order has no {noun} {key!r}; valid keys: {current}", field="item")

@@ -70,8 +70,8 @@ class ResolveParcel(SettlingCommand):
             )
         if self.restock and problem is ParcelProblem.LOST:
             raise CommandRefused(
-                "lost goods cannot be restocked; refund or reship the parcel without restocking, and run "
-                "`orderwright returns receive` if the goods are found later",
+                "lost goods cannot be restocked; repeat the request without the restock option. If the goods "
+                "are found later, record them with `orderwright returns receive`",
                 field="restock",
             )
         claim = returns.ClaimOpened(
@@ -125,8 +125,8 @@ class ResolveParcel(SettlingCommand):
         if problem := self.problem or view.fulfillments[self._parcel(view)].undelivered:
             return ParcelProblem(problem)
         raise CommandRefused(
-            "the carrier reported no problem with this parcel; specify what happened to it, as one of "
-            f"{', '.join(ParcelProblem)}",
+            "specify what happened to this parcel, because the carrier reported no problem with it; choose "
+            f"one of {', '.join(ParcelProblem)}",
             field="problem",
         )
 
@@ -164,8 +164,9 @@ class ResolveCancelledReplacement(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not (owed := eligibility.cancelled_replacement_units(view)):
             raise CommandRefused(
-                f"order {self.order_id} has no cancelled replacement units to resolve; use the ID of the "
-                "cancelled replacement order, and wait until a worker has completed the cancellation"
+                f"order {self.order_id} has nothing to refund or replace. Check that this is the ID of a "
+                "replacement order that was cancelled. If the cancellation is still in progress, try again "
+                "later"
             )
         claim = returns.ClaimOpened(
             number=self._number(view),

@@ -251,9 +251,9 @@ class RecordDelivery(OrderCommand):
         recorded = "delivered" if parcel.delivered else parcel.undelivered
         if recorded and recorded != self.outcome.value:
             raise CommandRefused(
-                f"parcel {self.parcel} is already recorded as {recorded}, which cannot be changed; to "
-                "compensate the customer, use `parcels reship` or `parcels refund`; to record goods that "
-                "come back, use `returns receive`"
+                f"parcel {self.parcel} is already recorded as {recorded}, and that outcome is final. You can "
+                "still send a replacement (`parcels reship`), refund the customer (`parcels refund`) or record "
+                "returned goods (`returns receive`)"
             )
         if self.outcome is DeliveryOutcome.DELIVERED:
             return on_fulfillment(view, self.parcel, fulfillments.RecordDelivered(at=context.now))

@@ -241,8 +241,8 @@ class SyncPayment(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not context.policy.sync_payments:
             raise CommandRefused(
-                "payment synchronization is disabled; it needs the `sync_payments` setting and a payment "
-                "service that can report a payment's state"
+                "payment synchronization is disabled; enable the `sync_payments` setting if your payment "
+                "service can report the state of a payment"
             )
         return on_payment(view, payments.RequestSync(reason="on request", at=context.now))
 

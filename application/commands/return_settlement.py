@@ -43,7 +43,9 @@ class SettlingCommand(OrderCommand):
         for required, names in _OPTIONS.items():
             for name in names:
                 if getattr(self, name) and resolution is not required:
-                    raise CommandRefused(f"this option applies only to the resolution '{required}'", field=name)
+                    raise CommandRefused(
+                        f"this option applies only when the return's resolution is '{required}'", field=name
+                    )
         choice = self.earlier_refunds
         return {
             "resolution": resolution,
@@ -96,7 +98,9 @@ class SettlingCommand(OrderCommand):
             return changes
         number, view = self._number(before), Transition.of(before, changes).after
         if (settled := view.returns.require(number).settlement) and not self._has_terms_of(settled, view, context):
-            raise CommandRefused(f"a return can be settled only once ({settled.summary()})")
+            raise CommandRefused(
+                f"this return is already settled ({settled.summary()}); a return can be settled only once"
+            )
         terms = Terms(
             resolution=self.resolution,
             fee=self.fee,
@@ -136,7 +140,9 @@ class SettlingCommand(OrderCommand):
         placed = require_placed(view)
         require_address(view, context)
         if self.address and placed.service is Service.PICK_UP:
-            raise CommandRefused("the customer collects this order, so it has no shipping address", field="address")
+            raise CommandRefused(
+                "this is a store pickup order, so its replacement cannot be shipped; omit the address", field="address"
+            )
         return Replacement(
             view=context.linked.get(self._replacement_id(view, number), view),
             person=(with_address(view, self.address, context) if self.address else None) or placed.person,

@@ -37,7 +37,7 @@ class ReceiveDelivery(StockBatchCommand):
         id_encoding.validate_id(self.delivery, "delivery")
         rows = list(islice(self.items, MAX_DELIVERY_ITEMS + 1))
         if not rows:
-            raise CommandRefused("the delivery has no units; list at least one SKU with a quantity")
+            raise CommandRefused("the stock delivery has no units; list at least one SKU with a quantity")
         if len(rows) > MAX_DELIVERY_ITEMS:
             raise CommandRefused(f"the delivery has more than {MAX_DELIVERY_ITEMS:,} rows; split it into smaller ones")
         totals = Counter[tuple[str, str]]()

@@ -203,8 +203,8 @@ class DeadLetterManager:
         record = self.get(dead_letter_id)
         if record.run is not None:
             raise CommandRefused(
-                "this dead letter holds a failed job, which has no message to edit; correct the order, then "
-                "retry the dead letter"
+                "this dead letter cannot be edited, because it is a failed job and not a queue message; fix the "
+                "cause of the failure, then retry the dead letter"
             )
         if record.state is not DeadLetterState.OPEN:
             raise CommandRefused(_not_open_message(record))
@@ -285,8 +285,8 @@ class DeadLetterManager:
         """Return the job, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
             raise CommandRefused(
-                "only a failed job can be resolved, but this dead letter holds a queue message; retry, "
-                "edit or discard it"
+                "this dead letter is a queue message, and `resolve` applies only to failed jobs; retry, edit or "
+                "discard the dead letter instead"
             )
         if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
             raise CommandRefused(_not_open_message(record))
@@ -387,7 +387,7 @@ def _validate_reason(operator: Operator) -> str:
         raise TypeError("reason must be plaintext; the manager encrypts it for each dead letter")
     if not reason.strip():
         raise CommandRefused(
-            "is required; say why you are changing this dead letter, for the audit log", field="reason"
+            "a reason is required for the audit log; say why you are changing this dead letter", field="reason"
         )
     if parse_note(reason, "reason") != reason:
         raise CommandRefused("must be one line", field="reason")

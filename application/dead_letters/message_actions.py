@@ -77,7 +77,10 @@ class MessageRetrier:
         message = self.to_outbound(record)
         if record.origin == WEBHOOK_QUEUE:
             if record.original_of is not None:
-                raise CommandRefused("an outgoing webhook cannot be edited; fix the receiver, then retry it")
+                raise CommandRefused(
+                    "an outgoing webhook cannot be edited; fix the endpoint that receives it, then retry the dead "
+                    "letter"
+                )
             return f"would send webhook delivery {record.message_id} again"
         return self.validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
 

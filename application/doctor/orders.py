@@ -54,7 +54,8 @@ def _missing_jobs(check: str, lost: Sequence[StuckOrder], *, promise: str) -> Fi
     return Finding(
         check=check,
         state="fail",
-        why=f"orders stuck with a missing job: {_format_orders([order.order_id for order in lost])}",
+        why="these orders are stuck because a job is missing from the job queue: "
+        f"{_format_orders([order.order_id for order in lost])}",
         fix=fix,
         promise=promise,
     )

@@ -22,8 +22,8 @@ def read_pages(feed: EventFeed, matching: EventFilter, *, after: int = 0, follow
     head = feed.head()
     if after > head:
         raise CommandRefused(
-            f"event log position {after} is past the last event ({head}); check that this is the right "
-            "database, and use an earlier position if the database was restored from a backup"
+            f"event log position {after} is past the last event ({head}). Check that you are connected to "
+            "the right database. If it was restored from a backup, start from an earlier position"
         )
     while follow or after < head:
         deadline = time.monotonic() + COMMIT_TIMEOUT_S

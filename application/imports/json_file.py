@@ -66,8 +66,8 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
     location = f"line {document.number}"
     if document.raw is None:
         raise CommandRefused(
-            f"this entry is not a JSON object of at most {MAX_ORDER_BYTES} bytes; write the orders as a "
-            "JSON array or as JSON Lines",
+            f"this entry is not a JSON object, or is larger than {MAX_ORDER_BYTES} bytes; write the orders "
+            "as a JSON array or as JSON Lines",
             field=location,
         )
     try:

@@ -62,8 +62,9 @@ def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
     rows = header_candidates(text)
     if any(not _OTHER_AMAZON_HEADERS.isdisjoint(row) and "ship-service-level" in row for row in rows):
         raise CommandRefused(
-            "this Amazon report lacks prices or addresses, or lists orders that Amazon ships itself; "
-            "download the New Orders report instead, or pass --mapping",
+            "this type of Amazon report is not supported; download the New Orders report, which has the "
+            "prices and addresses of the orders that you ship. To import this file anyway, describe its "
+            "columns with --mapping",
             field=str(text.path),
         )
     for name, headers in _HEADERS.items():

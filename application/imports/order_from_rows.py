@@ -90,7 +90,8 @@ class TableOrder(ExportedOrder):
             values = [row[index].casefold() for row in self._rows if row[index]]
             if not values and "" not in rules:
                 raise CommandRefused(
-                    "the order has no value in this column; check that the file has all rows of the order",
+                    "a value is required, but none of this order's rows has one; check that no rows are missing "
+                    "from the file",
                     field=self._layout.names[index],
                 )
             for value in values or [""]:
@@ -140,7 +141,8 @@ class TableOrder(ExportedOrder):
         self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
         if self._fields.get("total") == "":
             raise CommandRefused(
-                "the order has no value in this column; check that the file has all rows of the order",
+                "a value is required, but none of this order's rows has one; check that no rows are missing "
+                "from the file",
                 field=mapping.order["total"][0],
             )
         if self._sum(order, column("outstanding")) < 0:
@@ -184,15 +186,15 @@ class TableOrder(ExportedOrder):
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
             advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
             raise CommandRefused(
-                f"the order ID is empty in a row that follows this order; {advice}",
+                f"the order ID is empty in a row below this order; {advice}",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
             return list(dict.fromkeys(map(tuple, rows)))
         if not has_total and len(set(map(tuple, rows))) < len(rows):
             raise CommandRefused(
-                "the order has identical rows; remove or merge them, or add `order.total` or "
-                "`line.line_id` to the mapping file"
+                "the order has identical rows, which may be duplicates; remove or merge them. If the rows are "
+                "correct, name the column for `order.total` or `line.line_id` in the mapping file"
             )
         return rows
 

@@ -154,7 +154,9 @@ class ShopifyOrder(ExportedOrder):
         amount = part.amount(key, self._currency)
         if amount and self._currency != self._order.text("currency").upper():
             raise CommandRefused(
-                f"the amount is not given in {self._currency}, the currency that the customer paid in", field=key
+                f"the customer paid in {self._currency}, but the export has this amount only in the shop's "
+                f"currency; export the order with its `{key}_set` field",
+                field=key,
             )
         return amount
 

@@ -92,7 +92,8 @@ def serialize_settings(values: Mapping[str, Value], *, who: str, why: str, reque
         )
     if values != json.loads(text):
         raise CommandRefused(
-            "the settings document is not valid JSON: it contains a value that JSON cannot store unchanged",
+            "the settings are not valid JSON: use only strings, numbers, booleans, None, lists (not tuples) "
+            "and dictionaries with string keys",
             field="values",
         )
     return text

@@ -130,7 +130,7 @@ def _current_parcels(view: OrderView) -> list[int]:
         number: parcel for number, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse
     }
     if not parcels:
-        raise CommandRefused("the order has no parcels")
+        raise CommandRefused("the order has no parcels, so there is nothing to print")
     return [number for number, parcel in parcels.items() if not (parcel.handed_over or parcel.stood_down)] or [*parcels]
 
 

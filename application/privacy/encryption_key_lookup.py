@@ -78,7 +78,10 @@ class CustomerFinder:
         owner = events[0].event.customer
         name = self.key_store.customer_ids([owner]).get(owner, owner)
         if name != owner:
-            raise CommandRefused(f"order {decode_id(order_id)} is not a guest order: use the customer ID {name!r}")
+            raise CommandRefused(
+                f"order {decode_id(order_id)} is not a guest order: use the customer ID {name!r} instead of the "
+                "order ID"
+            )
         return CustomerMatch(owners=(owner,), identifiers=(decode_id(order_id),))
 
     def _owners_named(self, address: str) -> Iterator[str]:

@@ -107,7 +107,9 @@ class Eraser:
         owners = customer.owners
         if any(identifier.casefold() in str(self.operator.reason).casefold() for identifier in customer.identifiers):
             raise CommandRefused(
-                "must not identify the customer, because it is stored in the erasure log", field="reason"
+                "must not identify the customer, because the reason stays in the erasure log after the "
+                "customer's data is erased",
+                field="reason",
             )
         if owners:
             self.check(owners)

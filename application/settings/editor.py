@@ -45,7 +45,9 @@ def assign(values: Values, name: str, text: str) -> Values:
     for part in path:
         parent = parent.setdefault(part, {})
         if not isinstance(parent, dict):
-            raise CommandRefused(f"settings: {name}: {part} has no nested settings")
+            raise CommandRefused(
+                f"settings: {name}: {part} is a single setting and has no nested settings; check the name"
+            )
     parent[last] = value
     return changed
 
@@ -58,7 +60,7 @@ def remove(values: Values, name: str) -> Values:
     for part in path:
         parent = parent.get(part) if isinstance(parent, dict) else None
     if not isinstance(parent, dict) or last not in parent:
-        raise CommandRefused(f"settings: {name}: this setting is not set at runtime, so there is nothing to unset")
+        raise CommandRefused(f"settings: {name}: this setting has no runtime override, so there is nothing to unset")
     del parent[last]
     return changed
 

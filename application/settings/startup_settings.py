@@ -522,7 +522,9 @@ def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
             try:
                 layer[name] = json.loads(text)
             except (ValueError, RecursionError):
-                raise Misconfigured(f"{name} ({origin}): must be JSON, or a table or array in {FILE}") from None
+                raise Misconfigured(
+                    f"{name} ({origin}): must be JSON. In {FILE}, you can also use a TOML table or array"
+                ) from None
 
 
 def _likely_mistakes(settings: Settings, raw: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -631,7 +633,8 @@ def _parse_warehouses(origin: str, text: str) -> list[dict[str, Any]]:
         )
     if not warehouses:
         raise Misconfigured(
-            f"warehouses ({origin}): at least one warehouse is required; use the format `ID:COUNTRY,COUNTRY;ID`"
+            f"warehouses ({origin}): at least one warehouse is required; give each warehouse's ID and the "
+            "countries that it ships to, such as `EU:DE,FR;AMERICA:US,CA`"
         )
     return warehouses
 

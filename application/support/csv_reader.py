@@ -272,8 +272,8 @@ def _aligned(
         for index in header.numeric if header.delimiter == "," else ():
             if _SPLIT_NUMBER.fullmatch(number := ",".join(pair := cells[index : index + 2])) and len(pair) == 2:
                 split = CommandRefused(
-                    f"{number} could be one number or two cells; "
-                    "remove the thousands separator, or separate the columns with semicolons",
+                    f"the comma in {number} could be a thousands separator or a column separator; write numbers "
+                    "without commas, or separate the columns with semicolons",
                     field=locate(line),
                 )
                 if pair[1] == "000" or not header.names[index + 1]:

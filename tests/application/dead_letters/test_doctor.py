@@ -67,7 +67,7 @@ def test_order_with_a_missing_job_fails_the_check(
         catch_up(database)
     shop.store.sql("DELETE FROM step_runs WHERE order_id = 'o2'")
     [lost] = [finding for finding in health_checks(runtime).orders() if finding.state == "fail"]
-    assert (lost.promise, lost.why) == ("P26", "orders stuck with a missing job: o2")
+    assert (lost.promise, lost.why) == ("P26", "these orders are stuck because a job is missing from the job queue: o2")
 
 
 def test_closed_order_is_not_reported_when_the_read_model_lags(

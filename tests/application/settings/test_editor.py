@@ -74,12 +74,12 @@ def test_edits_preserve_sibling_settings() -> None:
 
 @pytest.mark.parametrize("name", ["batch", "rates.mail", "retries.payment.attempts", "paused.label"])
 def test_removing_an_unset_setting_fails(name: str) -> None:
-    with pytest.raises(CommandRefused, match="is not set"):
+    with pytest.raises(CommandRefused, match="has no runtime override"):
         remove({"rates": {"payment": 1}, "paused": ["label"]}, name)
 
 
 def test_scalar_setting_cannot_have_nested_values() -> None:
-    with pytest.raises(CommandRefused, match="batch has no nested settings"):
+    with pytest.raises(CommandRefused, match="batch is a single setting and has no nested settings"):
         assign({"batch": 5}, "batch.size", "6")
 
 
