@@ -181,7 +181,10 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
     if fulfillment.open == "label":
         raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
     if fulfillment.tracking and not fulfillment.voided:
-        raise CommandRefused("the parcel already has a label; to replace it, void it at the shipping provider first")
+        raise CommandRefused(
+            "the parcel already has a label; void the label at the shipping provider before you change the "
+            "parcel's details"
+        )
     if unknown := {entry.line for entry in command.customs} - {units.line for units in fulfillment.units}:
         raise CommandRefused(f"the parcel does not contain order line {min(unknown)}", field="customs")
     return [ParcelDetailsSet(weight_g=weight_g, size_cm=size_cm, customs=customs, by=command.by, at=command.at)]

@@ -104,7 +104,8 @@ def _validate_amounts(placed: OrderPlaced) -> None:
         raise CommandRefused("the lines, the shipping and the fees do not add up to the total", field="total")
     if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
         raise CommandRefused(
-            "fees and amounts paid outside the payment gateway (such as gift cards) must not be negative", field="total"
+            "amounts paid outside the payment gateway (such as gift cards) and order fees must not be negative",
+            field="total",
         )
     if placed.settled_elsewhere() > amount:
         raise CommandRefused(

@@ -135,7 +135,10 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.is_paid(command.fulfillment_id):
         return []
     if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
-        raise CommandRefused("the payment for this parcel can still be captured, so it cannot be settled manually")
+        raise CommandRefused(
+            "the payment for this parcel can still be captured, so it cannot be written off or recorded as "
+            "paid elsewhere"
+        )
     settled = ParcelSettled(
         fulfillment_id=command.fulfillment_id,
         amount=command.amount,

@@ -85,9 +85,8 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     if remaining > limit:
         raise CommandRefused(
             f"cannot refund {format_money(command.amount)}: only "
-            f"{format_money(replace(command.amount, amount=limit))} is captured and not yet refunded; if "
-            "the customer paid a part outside the payment gateway (such as by gift card), refund that part "
-            "in the system that took it",
+            f"{format_money(replace(command.amount, amount=limit))} is captured and not yet refunded. Money "
+            "paid outside the payment gateway must be refunded separately, for example in your gift card system",
             field="amount",
         )
     shares = []

@@ -53,12 +53,12 @@ def _open(command: Open) -> Sequence[ReturnEvent]:
         )
     others = "digital, not shipped, in an undelivered parcel or already part of a return"
     if not command.opened.units:
-        raise CommandRefused(f"no unit can be returned: all units are {others}")
+        raise CommandRefused(f"no unit can be returned: each unit is either {others}")
     for units in command.opened.units:
         if units.quantity > command.available[units.line]:
             raise CommandRefused(
-                f"line {units.line} has {command.available[units.line]} eligible unit(s), not {units.quantity}; "
-                f"any others are {others}",
+                f"line {units.line} has {command.available[units.line]} eligible unit(s), not {units.quantity}; a "
+                f"unit cannot be returned if it is {others}",
                 field="lines",
             )
     return [command.opened]

@@ -98,8 +98,9 @@ class Projections:
             self.status([name])  # rejects an unknown name
         elif name in {model.name for model in self._select(None)}:
             raise CommandRefused(
-                f"cannot drop the projection, because {name} is built in or still in the `projections` "
-                "setting; use --keep-live to drop only the table copies kept for a rebuild or rollback"
+                f"cannot drop the projection {name}, because it is in use. You can drop only a custom projection "
+                "that you have removed from the `projections` setting. To drop just the table copies kept for a "
+                "rebuild or rollback, use --keep-live"
             )
         drop(self._direct, name, keep_live=keep_live)
 
@@ -118,7 +119,10 @@ class Projections:
 
     def _one(self, name: str) -> Projection:
         if name in RETIRED_NAMES:
-            raise CommandRefused(f"the read model {name} is read directly from the events and has no tables")
+            raise CommandRefused(
+                f"the read model {name} is read directly from the events and has no tables, so this command does "
+                "not apply to it"
+            )
         return self._select([name])[0]
 
 

@@ -20,7 +20,8 @@ app = group("tokens", "Manage the bearer tokens of the HTTP API.")
 Name = Annotated[
     str,
     typer.Argument(
-        metavar="NAME", help="name of the API token; changes made with the token are attributed to api:NAME"
+        metavar="NAME",
+        help="name of the API token; changes made with the token are recorded under the username api:NAME",
     ),
 ]
 SCOPE_HELP = f"permission to give the API token (repeatable): {', '.join(Scope)}"

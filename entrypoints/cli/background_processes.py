@@ -74,7 +74,7 @@ def serve(
 def worker(
     cli: Cli,
     steps: Annotated[
-        str, typer.Option(help="comma-separated order processing steps to run, such as capture,label (default: all)")
+        str, typer.Option(help="steps that this worker runs, separated by commas, such as capture,label (default: all)")
     ] = "",
     name: Annotated[
         str | None, typer.Option(help="name that identifies this worker in logs and in the job queue")

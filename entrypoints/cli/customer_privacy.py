@@ -39,7 +39,11 @@ def erase(  # noqa: PLR0913 - one parameter per option
     email: Email = None,
     order: Guest = None,
     again: Annotated[
-        bool, typer.Option("--again", help="repeat all logged GDPR erasures after restoring a backup")
+        bool,
+        typer.Option(
+            "--again",
+            help="erase the data of all previously erased customers again; use this after you restore a backup",
+        ),
     ] = False,
     reason: Annotated[
         str,

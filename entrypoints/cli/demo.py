@@ -75,9 +75,9 @@ def demo(  # noqa: PLR0913 - one argument per option
     from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
     if orders and payment_service is PaymentService.STRIPE:
-        raise Usage("--orders works only with the simulated payment gateway; remove --payment-service")
+        raise Usage("--orders works only with the demo's default payment gateway; remove --payment-service")
     if not orders and any((shop, mapping, encoding, sku_from_name, include_unpaid)):
-        raise Usage("the options for reading an order file need --orders FILE")
+        raise Usage("--from, --mapping, --encoding, --sku-from-name and --include-unpaid need --orders FILE")
     cli.log_quietly()
     user_orders = (
         _read_orders(cli, orders, OrderFileOptions(shop, mapping, encoding, "", sku_from_name, include_unpaid))

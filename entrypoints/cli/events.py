@@ -33,7 +33,11 @@ def events(  # noqa: PLR0913 - one parameter per option
         list[str] | None, typer.Option("--type", help="show only events of this type, such as Captured; repeatable")
     ] = None,
     order: Annotated[
-        str | None, typer.Option(metavar="ID", help="show only the events of this order ID, without stock events")
+        str | None,
+        typer.Option(
+            metavar="ID",
+            help="show only the events of the order with this ID; changes to stock levels are not included",
+        ),
     ] = None,
     since: Annotated[
         str | None, typer.Option(help="show only events since this date or time; 2h means two hours ago")

@@ -88,8 +88,8 @@ def grants(  # noqa: PLR0913 - one parameter per option
     keys: Annotated[
         str | None,
         typer.Option(
-            help="database role named in the `keys_url` setting; if given, this role can access the customer "
-            "encryption keys and the --writer role cannot"
+            help="database role that gets access to the customers' encryption keys instead of the --writer role; "
+            "use the same role in the `keys_url` setting"
         ),
     ] = None,
     broker: Annotated[

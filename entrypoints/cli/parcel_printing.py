@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
 Orders = Annotated[
     list[str] | None,
-    typer.Argument(help="IDs of the orders to print (default: all parcels waiting to ship)", metavar="[ORDER]..."),
+    typer.Argument(
+        help="IDs of the orders to print documents for (default: all parcels waiting to ship)", metavar="[ORDER]..."
+    ),
 ]
 Parcels = Annotated[
     list[str] | None,
@@ -52,7 +54,10 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
     suffix = FILE_SUFFIXES[media_type]
     file = file or Path(default_name + suffix)
     if file.suffix.lower() in {*FILE_SUFFIXES.values(), ".png", ".svg"} - {suffix}:
-        raise CommandRefused(f"the file's type is {media_type}; use --file {file.with_suffix(suffix)}")
+        raise CommandRefused(
+            f"the file extension does not match the document's format ({media_type}); use --file "
+            f"{file.with_suffix(suffix)}"
+        )
     if str(file) == "-":
         sys.stdout.buffer.write(content)
         return
@@ -79,7 +84,11 @@ def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
     if not batch.content:
         cli.echo(
             "no file was written"
-            + ("" if batch.skipped else ": the pick list has nothing to print; name the orders to print")
+            + (
+                ""
+                if batch.skipped
+                else ": the pick list has nothing to print; to print specific orders, pass their IDs"
+            )
         )
         return REFUSED  # a script must not go on to print an older file
     write_document(cli, batch.content, batch.media_type, file, default_name=kind)

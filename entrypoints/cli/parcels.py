@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 app = group("parcels", "List parcels to pick, print labels and packing slips, and report shipments.")
 
-Number = Annotated[int | None, typer.Option("--parcel", help="parcel number; required if the order has several")]
+Number = Annotated[
+    int | None, typer.Option("--parcel", help="parcel number; required if the order has more than one parcel")
+]
 COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due"]
 
 

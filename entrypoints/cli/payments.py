@@ -44,7 +44,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
             show_default=False,
         ),
     ] = None,
-    everything: Annotated[bool, typer.Option("--all", help="refund the entire remaining paid amount")] = False,
+    everything: Annotated[bool, typer.Option("--all", help="refund everything that can still be refunded")] = False,
     reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
     note: Note = "",
     key: Key = "",

@@ -117,8 +117,8 @@ def rollback(cli: Cli, name: Name) -> None:
         cli.echo(f"{name} is now version {result.version}: restart any projector that runs another version")
     else:
         cli.echo(
-            f"projection {name} was rolled back to event log position {result.position}, and only its "
-            f"earlier code can bring it up to date: run the projector with version {result.version}"
+            f"projection {name} was rolled back to event log position {result.position}. To process the newer "
+            f"events, run the projector with version {result.version} of the projection's code"
         )
 
 

@@ -176,7 +176,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     damaged: Annotated[
         list[str] | None,
         typer.Option(
-            help="damaged units to write off while --restock restocks the others: 2:1 is one unit of order line 2"
+            help="with --restock, the damaged units to write off instead of restocking: 2:1 is one unit of order line 2"
         ),
     ] = None,
     warehouse: Annotated[

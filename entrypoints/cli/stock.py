@@ -89,9 +89,9 @@ def receive(  # noqa: PLR0913 - one parameter per option
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
-            f"{len(orders)} waiting order(s) get this stock in {window_s:g} s; the delay (the "
-            "`consolidation_window_s` setting) lets other stock that arrives by then ship in the same "
-            "parcel"
+            f"{len(orders)} waiting order(s) get this stock in {window_s:g} s. If more of an order's goods "
+            "arrive during this delay, they can ship in the same parcel. To change the delay, set "
+            "`consolidation_window_s`"
         )
     return OK
 

@@ -69,8 +69,8 @@ class Layout:
         expected = account.user if account.user is not None else os.geteuid()
         if not stat.S_ISDIR(state.st_mode) or state.st_uid not in {expected, os.geteuid()}:
             raise Misconfigured(
-                f"the PostgreSQL socket directory {directory} belongs to another user: remove it, or "
-                "choose a data directory with a path short enough to hold the socket itself."
+                f"the PostgreSQL socket directory {directory} belongs to another user. Remove it, or set --data-dir "
+                "to a different, short path, so that the socket is created there."
             )
         account.chown(directory)
         make_private(directory)
@@ -88,8 +88,8 @@ class Layout:
             if len(os.fsencode(directory / LONGEST_SOCKET_NAME)) <= LONGEST_SOCKET_PATH and "," not in str(directory):
                 return directory
         raise Misconfigured(
-            f"{self.directory} is too long for a socket path or contains a comma: "
-            "set --data-dir or TMPDIR to a shorter path without commas."
+            f"Cannot create the PostgreSQL socket, because the path {self.directory} is too long or contains a "
+            "comma: set --data-dir or TMPDIR to a shorter path without commas."
         )
 
     @contextmanager

@@ -60,8 +60,9 @@ def choose_account(data: Path) -> Account:
         return Account(prefix=UNSHARE)
     if data.exists() and owned_by_root:
         raise Misconfigured(
-            f"{data} belongs to root and this system does not let root run PostgreSQL in a user namespace:"
-            " run as an ordinary user, set DATABASE_URL, or choose another directory."
+            f"{data} belongs to root, but PostgreSQL cannot run as root on this system, because user namespaces "
+            "are unavailable. Do one of the following: run as an ordinary user, set DATABASE_URL, or choose "
+            "another directory."
         )
     return _nobody_account(data)
 

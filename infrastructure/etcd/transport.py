@@ -189,7 +189,8 @@ class Transport:
         body = b"".join(parts)
         if COMMON_NAME in body:
             raise Misconfigured(
-                "etcd has authentication enabled, so `etcd_cert` must be a certificate without a common name"
+                "etcd rejects client certificates that have a common name (CN) when authentication is enabled: set "
+                "`etcd_cert` to a certificate without a common name"
             )
         document = _parse_object(body)
         if response.status != OK:

@@ -94,5 +94,5 @@ def _parse_timestamp(text: str, location: str) -> datetime:
         return timestamp.astimezone(UTC) if timestamp.tzinfo else timestamp.replace(tzinfo=UTC)
     except (ValueError, OverflowError):
         raise CommandRefused(
-            "the `Created` column must be written as 2026-07-02 15:04, in UTC", field=location
+            "the `Created` column must be a UTC date and time such as 2026-07-02 15:04", field=location
         ) from None

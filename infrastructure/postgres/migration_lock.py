@@ -79,9 +79,10 @@ def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None
     """Hold the migration lock. Polls for it, because a blocked statement would stall CREATE INDEX CONCURRENTLY."""
     if connection.execute("SELECT pg_backend_pid()").fetchone() != (session_pid(connection),):
         raise Misconfigured(
-            "The database is behind a connection pooler: migrations need a dedicated session. "
-            "Set direct_url to a URL that bypasses the pooler. If this proxy keeps one session per connection, as "
-            "Neon's direct endpoint does, add options=-corderwright.dedicated_session%3Don to the URL."
+            "The database is behind a connection pooler: migrations need a dedicated session. Set direct_url "
+            "to a URL that bypasses the pooler. If your URL already gives each connection its own session, as "
+            "Neon's direct endpoint does, skip this check by adding "
+            "options=-corderwright.dedicated_session%3Don to the URL."
         )
     for setting in ("idle_session_timeout", "idle_in_transaction_session_timeout"):
         connection.execute("SELECT set_config(%s, %s, false)", [setting, IDLE_TIMEOUT])

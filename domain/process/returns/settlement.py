@@ -124,12 +124,15 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
     amount = _earlier_amount(paid)
     not_refunded = units_of(paid, shipped_units(paid) - refunds.refunded_units(paid))
     if not settled.units or (amount and amount >= refunds.price(paid, not_refunded)):
-        raise CommandRefused("these goods are already refunded; the customer must place a new order to get them")
+        raise CommandRefused(
+            "these goods are already refunded, so they cannot be replaced for free; the customer must place a "
+            "new order to get them"
+        )
     if amount and terms.earlier_refunds is EarlierRefunds.DEDUCT and not settled.already_refunded:
         raise CommandRefused(
             f"the earlier refund of {format_money(_money(view, amount))} cannot be deducted from a free "
-            "replacement; refund the rest instead, or choose 'ignore' if that refund was for something "
-            "else",
+            "replacement. If that refund was for these goods, refund their remaining value instead of "
+            "replacing them. If it was for something else, choose 'ignore'",
             field="earlier_refunds",
         )
 
@@ -169,8 +172,9 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     paid = extend(paid, stream, [credit])  # makes replaced units refundable again
     if unpaid := quantities - refunds.refundable_units(paid):
         raise CommandRefused(
-            f"no payment was captured for {format_units(units_of(paid, unpaid))}; wait until the payment "
-            "is captured, or settle without a refund if the goods were paid elsewhere or written off"
+            f"no payment was captured for {format_units(units_of(paid, unpaid))}, so there is nothing to "
+            "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
+            "off, settle without a refund"
         )
     return changes + refunds.approve_refund(
         paid,

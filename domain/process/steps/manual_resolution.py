@@ -82,7 +82,10 @@ def is_rejected_refund(view: OrderView, key: JobKey) -> bool:
 def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
     """Record that the refund was paid outside the gateway, for example by bank transfer."""
     if not happened:
-        raise CommandRefused("the gateway rejected the refund; retry the dead letter or withdraw the refund")
+        raise CommandRefused(
+            "the gateway rejected the refund, so it is already recorded as not paid. To send the refund again, "
+            "retry the dead letter. To cancel the refund, use `orderwright payments withdraw`"
+        )
     number, parcel, _ = view.payment.share_of(key.ordinal)
     settle = payments.SettleRefund(
         number=number, fulfillment_id=parcel, how="elsewhere", by=MANUAL, note=reference, at=context.now

@@ -73,9 +73,11 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         if at_gateway < amount <= at_gateway + elsewhere:
             amount, owed = at_gateway, amount - at_gateway
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
+        limit = Money(amount=refund_limit(view), currency=placed.total.currency)
         raise CommandRefused(
-            "cannot refund this amount: part of it was already paid back to the customer another way, or "
-            "is the payment for unshipped goods; to refund unshipped goods, cancel them instead",
+            f"cannot refund this amount: the maximum is {format_money(limit)}. The maximum excludes money that "
+            "the customer already got back and money paid for unshipped goods. To refund unshipped goods, "
+            "cancel them instead",
             field="amount",
         )
     command = payments.PromiseRefund(
@@ -105,14 +107,15 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
 def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
     if view.returns.link:
         raise CommandRefused(
-            "this order is a free replacement and has no payment; to refund the payment of order "
-            f"{decode_id(view.paid_order_id())}, create a return for this replacement or use `parcels "
-            "refund`"
+            "this order is a free replacement and has no payment. To refund the customer, create a return for "
+            "this order, or use `parcels refund` if its parcel was lost or damaged. The refund comes from the "
+            f"payment of order {decode_id(view.paid_order_id())}"
         )
     if everything and view.returns.replaced(view.order_id):
         raise CommandRefused(
-            "some units were replaced, so a full refund would compensate the customer twice; refund only "
-            "the other order lines or a specific amount, or create a return for the replacement order"
+            "some units were replaced, so a full refund would compensate the customer twice. Specify an "
+            "amount, or select only units that were not replaced. To refund the replaced units, create a "
+            "return for the replacement order"
         )
 
 

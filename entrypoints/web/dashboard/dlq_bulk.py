@@ -28,8 +28,8 @@ def process_batch(context: RequestContext) -> Page:
     criteria = parse_filter(text, now=until, zone=context.services.runtime.settings.zone)
     if operation not in bulk_operations(criteria):
         raise CommandRefused(
-            f"cannot {operation} dead letters in this state: "
-            "retry and discard apply to open ones, restore to discarded ones"
+            f"cannot {operation} dead letters in this state: only open dead letters can be retried or "
+            "discarded, and only discarded dead letters can be restored"
         )
     matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
     total = _number(context.request, "total")

@@ -95,7 +95,11 @@ def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
 
 
 def _repeats_another_form(context: RequestContext, command: ReportShortPick) -> bool:
-    """Without a key, any equal report is a duplicate. With the form's key, only a resubmission of this form is."""
+    """Return whether the same shortage was already reported, other than by submitting this form.
+
+    A dry run without an idempotency key detects any identical report. A dry run with this form's key detects only an
+    earlier submission of this form, such as a double click.
+    """
 
     def is_duplicate(key: str) -> bool:
         result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)

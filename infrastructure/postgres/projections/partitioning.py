@@ -33,7 +33,7 @@ def partition(dsn: str, partitions: int, names: Iterable[str | Projection] | Non
     models = read_models(names)
     if custom := [model.name for model in models if not model.built_in]:
         raise Misconfigured(
-            f"cannot partition a custom projection: {custom[0]} receives events in global order; only "
+            f"cannot partition a custom projection: {custom[0]} must receive all events in sequence; only "
             "built-in projections have partitions"
         )
     model_names = [model.name for model in models]

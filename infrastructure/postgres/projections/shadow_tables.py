@@ -98,9 +98,9 @@ class ShadowTables:
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(
-                f"{names}: the replay stopped because PostgreSQL's search path does not resolve these "
-                "names to the table copies being rebuilt; nothing was written. Check the `search_path` "
-                "setting in PostgreSQL"
+                f"{names}: the replay stopped because these table names must refer to the new copies that the "
+                "replay builds, but PostgreSQL's search path does not select those copies; nothing was written. "
+                "Check the `search_path` setting in PostgreSQL"
             )
         self.stop = apply(self._connection, self.model, page.events)
         return self.stop

@@ -80,8 +80,8 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
             )
         if model.built_in and not previous.same_code(code):
             raise CommandRefused(
-                f"cannot roll back projection {name}, because the previous tables are from another release: run "
-                f"`orderwright replay {name}`"
+                f"cannot roll back projection {name}, because the previous tables are from another release of "
+                f"Orderwright. To rebuild the tables instead, run `orderwright replay {name}`"
             )
         shadow = ShadowTables(connection, model, schema=_PREVIOUS_SCHEMA)
         shadow.position = max(previous.positions)

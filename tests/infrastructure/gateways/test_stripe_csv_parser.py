@@ -66,7 +66,7 @@ def test_uncaptured_payment_holds_funds_unless_failed_or_cancelled(tmp_path: Pat
         ("ch_1,,2026-03-02 09:15,5,,eur,Paid,maybe,,", "line 2: the `Captured` column must be true or false"),
         (",,2026-03-02 09:15,5,,eur,Paid,true,,", "line 2: a captured payment has an empty `id` column"),
         ("ch_1,Ord", "line 2: the row is incomplete"),
-        ("ch_1,,02/03/2026 09:15,5,,eur,Paid,true,,", "line 2: the `Created` column must be written as"),
+        ("ch_1,,02/03/2026 09:15,5,,eur,Paid,true,,", "line 2: the `Created` column must be a UTC date and time"),
         ("ch_1,,2026-03-02 09:15,5,,euro,Paid,true,,", "line 2: currency"),
     ],
 )

@@ -262,7 +262,7 @@ def test_the_setting_adds_a_projection_and_drop_removes_it(database, tmp_path):
         assert "receipts is still version 1" in shell.call("replay", "receipts")[2]
         for command in ("status", "wait"):
             assert "restart the projector" in shell.call("projections", command, "receipts")[2]
-        assert "still in the `projections` setting" in shell.call("projections", "drop", "receipts")[2]
+        assert "receipts, because it is in use" in shell.call("projections", "drop", "receipts")[2]
         shell.run("export ORDERWRIGHT_PROJECTIONS=\norderwright projections drop receipts")
     assert [line.name for line in status(database)] == list(READ_MODELS)
     assert execute(database, "SELECT to_regclass('receipts')") == [(None,)]
