@@ -68,8 +68,8 @@ class LiveSettings:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         if self._settings.coordination_url is None:
             raise CommandRefused(
-                "`settings restore` applies only to etcd. Your settings are stored in PostgreSQL, so you do not "
-                "need this command, even after restoring a database backup"
+                "`settings restore` applies only to etcd, and your settings are stored in PostgreSQL. "
+                "After restoring a database backup, check `settings history` and reapply any lost changes"
             )
         cached = self.cache().load()
         if cached is None:
