@@ -1,4 +1,7 @@
-"""API operations that print batches. They use GET, because the stored result of a POST would contain addresses."""
+"""API operations that return several shipping labels or packing slips as one printable file.
+
+They use GET, because the API stores POST responses for idempotent retries, and these files contain addresses.
+"""
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Id

@@ -90,7 +90,7 @@ class SettleMoneyOwed(OrderCommand):
 
 def _required_note(text: str) -> str:
     if not text.strip():
-        raise CommandRefused("give a reason for the audit log", field="note")
+        raise CommandRefused("the reason is empty; give a reason for the audit log", field="note")
     return parse_note(text)
 
 

@@ -118,7 +118,10 @@ class ResolveParcel(SettlingCommand):
         candidates = [number for number in shipped if self.parcel in {None, number}]
         if len(candidates) != 1:
             numbers = ", ".join(map(str, shipped)) or "none"
-            raise CommandRefused(f"specify one of the order's shipped parcels ({numbers})", field="parcel")
+            raise CommandRefused(
+                f"the parcel number is missing or wrong; specify one of the order's shipped parcels ({numbers})",
+                field="parcel",
+            )
         return candidates[0]
 
     def _problem(self, view: OrderView) -> ParcelProblem:

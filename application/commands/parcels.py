@@ -294,7 +294,7 @@ class SetParcelDetails(_WarehouseReport):
 
     def validate(self) -> dict[str, object]:
         if self.weight_g is None and self.size_cm is None and not self.customs:
-            raise CommandRefused("enter a weight, a size or customs data for the parcel")
+            raise CommandRefused("there is nothing to change; enter a weight, a size or customs data for the parcel")
         if self.weight_g is not None and positive(self.weight_g, "weight_g") > 10**7:
             raise CommandRefused(f"must be at most 10,000,000, not {self.weight_g}", field="weight_g")
         size = None if self.size_cm is None else tuple(self.size_cm)

@@ -390,7 +390,7 @@ def _validate_reason(operator: Operator) -> str:
             "a reason is required for the audit log; say why you are changing this dead letter", field="reason"
         )
     if parse_note(reason, "reason") != reason:
-        raise CommandRefused("must be one line", field="reason")
+        raise CommandRefused("must be one line of text, without line breaks", field="reason")
     return reason
 
 

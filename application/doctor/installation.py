@@ -161,13 +161,21 @@ def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
         yield Finding(check="broker", state="warn", why=f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
         why = f"{kind}: {len(missing)} queues do not exist yet; the first process to start creates them"
-        yield Finding(check="broker", state="warn", why=why, fix="start a process, such as `orderwright relay`")
+        yield Finding(
+            check="broker",
+            state="warn",
+            why=why,
+            fix="start an Orderwright process, such as `orderwright relay`, which creates the queues",
+        )
     else:
         yield Finding(check="broker", state="ok", why=f"{kind}: {len(depths)} queues, {waiting} messages")
     if depths[DEAD_QUEUE]:
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
         yield Finding(
-            check="dead messages", state="warn", why=why, fix="start `orderwright dlq-consumer` to store them"
+            check="dead messages",
+            state="warn",
+            why=why,
+            fix="start `orderwright dlq-consumer` to store these messages as dead letters",
         )
 
 

@@ -92,7 +92,9 @@ def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
             fix="if this persists, restart the outdated processes and check their logs",
         )
     return Finding(
-        check="settings", state="ok", why=f"version {version}" if version else "no setting is overridden at runtime"
+        check="settings",
+        state="ok",
+        why=f"version {version}" if version else "no setting has been changed with `orderwright settings set`",
     )
 
 

@@ -12,8 +12,8 @@ from orderwright.application.imports.order_conversion import ExportedOrder, Impo
 from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.imports.shopify import ShopifyOrder
 from orderwright.application.imports.woocommerce import WooCommerceOrder
-from orderwright.application.submission.errors import unreadable
 from orderwright.application.submission.parse import encode_order, parse_order
+from orderwright.application.submission.validation_errors import unreadable
 from orderwright.application.support.csv_reader import normalize_header
 
 

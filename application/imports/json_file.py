@@ -90,7 +90,9 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
             f"the text is not valid JSON ({error.msg}); the file may be cut off or edited", field=location
         ) from None
     except orjson.JSONEncodeError:
-        raise CommandRefused("the JSON is nested too deeply to be an order", field=location) from None
+        raise CommandRefused(
+            "the JSON is nested too deeply to be an order; check that this is an order export", field=location
+        ) from None
 
 
 def _latest(record: bytes) -> dict[str, Any]:

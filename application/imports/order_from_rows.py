@@ -186,7 +186,7 @@ class TableOrder(ExportedOrder):
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
             advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
             raise CommandRefused(
-                f"the order ID is empty in a row below this order; {advice}",
+                f"a row without an order ID follows this order and may belong to it; {advice}",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):

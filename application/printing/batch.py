@@ -25,7 +25,8 @@ class Selection:
         count = len(self.orders) + len(self.parcels)
         if self.pick_list == bool(count):
             raise CommandRefused(
-                "either name the orders or parcels to print, or choose the pick list (all parcels waiting to ship)"
+                "the selection is empty or ambiguous; either name the orders or parcels to print, or choose the "
+                "pick list (all parcels waiting to ship)"
             )
         if self.warehouse and not self.pick_list:
             raise CommandRefused(

@@ -7,9 +7,9 @@ such as containing no card number.
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
-from orderwright.application.submission.errors import CARD_DATA, FieldError, Refusal, refusal_of
 from orderwright.application.submission.normalization import one_line
 from orderwright.application.submission.schema import Note
+from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of
 
 _NOTE = TypeAdapter(Note)
 

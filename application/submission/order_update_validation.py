@@ -6,10 +6,10 @@ import orjson
 from pydantic import ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
-from orderwright.application.submission.errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
 from orderwright.application.submission.normalization import as_utf8, normalize_order
 from orderwright.application.submission.schema import Part, Payment, ShipTo
 from orderwright.application.submission.to_event import to_address
+from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.values import Address
 

@@ -17,7 +17,10 @@ from pydantic import ValidationError
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.submission.card_detection import find_card
 from orderwright.application.submission.duplicate_json_keys import has_duplicate_keys
-from orderwright.application.submission.errors import (
+from orderwright.application.submission.normalization import as_utf8, normalize_order
+from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
+from orderwright.application.submission.totals import amount_errors
+from orderwright.application.submission.validation_errors import (
     CARD_DATA,
     ROOT,
     FieldError,
@@ -26,9 +29,6 @@ from orderwright.application.submission.errors import (
     refusal_of,
     unreadable,
 )
-from orderwright.application.submission.normalization import as_utf8, normalize_order
-from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
-from orderwright.application.submission.totals import amount_errors
 from orderwright.domain.order import Service
 
 MAX_BYTES = MAX_BODY_BYTES

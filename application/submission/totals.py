@@ -7,8 +7,8 @@ causes no rounding errors.
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from orderwright.application.submission.errors import FieldError
 from orderwright.application.submission.schema import OrderSubmission
+from orderwright.application.submission.validation_errors import FieldError
 
 _MAX_DISPLAYED_AMOUNT = 10**12
 """Larger amounts are omitted from errors, because they could be card numbers."""

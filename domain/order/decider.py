@@ -136,7 +136,7 @@ def _place_hold(command: PlaceHold, order: Order) -> Sequence[OrderEvent]:
     if command.reason in order.holds:
         return []
     if command.until is not None and command.until <= command.at:
-        raise CommandRefused("the end of the hold must not be in the past", field="until")
+        raise CommandRefused("the hold's expiry time must not be in the past", field="until")
     return [HoldPlaced(reason=command.reason, note=command.note, by=command.by, at=command.at, until=command.until)]
 
 

@@ -156,7 +156,7 @@ def _reauthorize(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
             "the order is waiting for the payment gateway's response to an earlier request; try again later"
         )
     if not payment.capture_failed and not payment.can_collect_nothing():
-        raise CommandRefused("the order has no shipped parcel with a failed payment")
+        raise CommandRefused("there is nothing to collect: the order has no shipped parcel with a failed payment")
     return [] if payment.lapsed else [AuthorizationExpiring(at=at)]
 
 

@@ -28,13 +28,17 @@ def dev(
     cli: Cli,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=64)] = 2,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
-    behaviour: Annotated[str, typer.Option(help="configuration of the fake external services, as JSON")] = "{}",
+    behaviour: Annotated[
+        str, typer.Option(help="latency and failure settings of the fake external services, as JSON")
+    ] = "{}",
     *,
     port: Annotated[
         int | None,
         typer.Option(help="dashboard and API port (default: 8080, or a free port if it is in use)", min=0, max=65535),
     ] = None,
-    headless: Annotated[bool, typer.Option("--headless", help="print only logs, without status updates")] = False,
+    headless: Annotated[
+        bool, typer.Option("--headless", help="print only logs, without the periodic status summary")
+    ] = False,
 ) -> int:
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
 

@@ -44,7 +44,7 @@ def list_dead_letters(
     terms: FilterTerms = None,
     limit: Annotated[int, typer.Option(help="maximum number of dead letters", min=1)] = 100,
     before: Annotated[
-        int, typer.Option(help="list only dead letters with an ID below this value, for pagination", min=0)
+        int, typer.Option(help="show the next page: list only dead letters with an ID below this value", min=0)
     ] = 0,
 ) -> None:
     """List dead letters, newest first. Shows only open ones unless the filter specifies a state."""

@@ -44,7 +44,9 @@ def check(  # noqa: PLR0913 - one parameter per option
     token: Annotated[str, typer.Option(help="payment token that the gateway under test approves")] = "tok_visa",  # noqa: S107 - test card
     declined: Annotated[str, typer.Option(help="payment token that the gateway under test declines")] = "",
     currency: Annotated[str, typer.Option(help="currency for testing a payment or risk service")] = "EUR",
-    sku: Annotated[str, typer.Option(help="in-stock SKU to request when testing a warehouse service")] = "CHECK",
+    sku: Annotated[
+        str, typer.Option(help="SKU to use when testing a warehouse service; it must be in stock there")
+    ] = "CHECK",
     email: Annotated[str, typer.Option(help="recipient address for testing an email service")] = "",
     timeout: Annotated[
         float, typer.Option(help="seconds to wait for the external service to finish an operation", min=0)
@@ -90,7 +92,10 @@ def check(  # noqa: PLR0913 - one parameter per option
 def openapi(
     _cli: Cli,
     name: Annotated[
-        Name | None, typer.Argument(help="external service to describe (default: all)", show_default=False)
+        Name | None,
+        typer.Argument(
+            help="type of external service whose OpenAPI document to print (default: all)", show_default=False
+        ),
     ] = None,
 ) -> None:
     """Print the OpenAPI 3.1 specification that a custom HTTP service must implement."""

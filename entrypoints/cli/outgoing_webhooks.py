@@ -129,7 +129,7 @@ def resend(
     """Send webhooks again, with the same `webhook-id` header and body."""
     with _manager(cli) as manager:
         manager.resend(delivery, actor=current_actor())
-    cli.echo(f"queued for the webhook sender: {', '.join(map(str, delivery))}")
+    cli.echo(f"these webhook deliveries will be sent again: {', '.join(map(str, delivery))}")
 
 
 @command(app, "rotate-secret", data=True)

@@ -26,7 +26,9 @@ Parcels = Annotated[
         help="parcel to print, such as SHOP-7/2; the parcel number alone is enough if you pass exactly one order ID"
     ),
 ]
-Warehouse = Annotated[str | None, typer.Option(help="print only this warehouse's pick list")]
+Warehouse = Annotated[
+    str | None, typer.Option(help="print only the parcels that are waiting to ship from this warehouse")
+]
 File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
 
 

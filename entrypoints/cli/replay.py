@@ -36,7 +36,10 @@ def replay(
         ),
     ] = False,
     restart: Annotated[
-        bool, typer.Option("--restart", help="discard an earlier projection rebuild instead of resuming it")
+        bool,
+        typer.Option(
+            "--restart", help="start the rebuild from the first event instead of resuming an unfinished rebuild"
+        ),
     ] = False,
 ) -> int:
     """Rebuild read models from the event log in new tables, and switch queries to those tables when they are ready.

@@ -22,7 +22,11 @@ def report(
     *,
     first: Annotated[
         str | None,
-        typer.Option("--from", metavar="DATE", help="first day of the report (default: the start of the --to month)"),
+        typer.Option(
+            "--from",
+            metavar="DATE",
+            help="first day of the report (default: the first day of the month in which the report ends)",
+        ),
     ] = None,
     last: Annotated[
         str | None, typer.Option("--to", metavar="DATE", help="last day of the report (default: today)")

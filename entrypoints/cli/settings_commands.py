@@ -37,7 +37,9 @@ DryRun = Annotated[bool, typer.Option("--dry-run", help="validate and show the c
 Version = Annotated[
     int,
     typer.Argument(
-        metavar="VERSION", help="settings version from `settings history`; 0 is the startup settings", min=0
+        metavar="VERSION",
+        help="settings version from `settings history`; version 0 means the settings before any runtime change",
+        min=0,
     ),
 ]
 
@@ -164,7 +166,11 @@ def diff(
     cli: Cli,
     first: Annotated[
         int | None,
-        typer.Argument(metavar="[V1]", help="settings version to compare from; 0 is the startup settings", min=0),
+        typer.Argument(
+            metavar="[V1]",
+            help="settings version to compare from; version 0 means the settings before any runtime change",
+            min=0,
+        ),
     ] = None,
     second: Annotated[
         int | None, typer.Argument(metavar="[V2]", help="settings version to compare to (default: current)", min=0)

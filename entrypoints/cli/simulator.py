@@ -33,7 +33,13 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     ] = None,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
     latency_ms: Annotated[int | None, typer.Option(help="fixed response delay in milliseconds", min=0)] = None,
-    behaviour: Annotated[str, typer.Option(help="simulator settings as JSON; GET /control lists the fields")] = "{}",
+    behaviour: Annotated[
+        str,
+        typer.Option(
+            help="latency and failure settings as JSON; to see all fields, request GET /control from a running "
+            "simulator"
+        ),
+    ] = "{}",
     *,
     exposed: Annotated[
         bool, typer.Option("--exposed", help="allow unauthenticated access from other machines")
@@ -109,4 +115,4 @@ def _require_httptools() -> None:
     try:
         import httptools  # noqa: F401 - availability check
     except ImportError:
-        raise Misconfigured("the simulator needs httptools: pip install 'orderwright[simulator]'") from None
+        raise Misconfigured("the simulator needs the httptools package: pip install httptools") from None

@@ -89,7 +89,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
-            f"{len(orders)} waiting order(s) get this stock in {window_s:g} s. If more of an order's goods "
+            f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. "
+            "If more of an order's goods "
             "arrive during this delay, they can ship in the same parcel. To change the delay, set "
             "`consolidation_window_s`"
         )

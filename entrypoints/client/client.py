@@ -307,7 +307,9 @@ class Client:
                 if is_met(order):
                     return order
                 if order.outcome and isinstance(until, str):
-                    raise CommandRefused(f"order {order_id} closed as {order.outcome}, so it will not be {until}")
+                    raise CommandRefused(
+                        f"stopped waiting: order {order_id} closed as {order.outcome}, so it will not be {until}"
+                    )
                 state = f"its status is {order.status}"
             if (remaining := deadline - time.monotonic()) <= 0:
                 raise TimeoutError(f"timed out waiting for order {order_id}: {state}")

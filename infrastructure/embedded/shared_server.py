@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from orderwright.infrastructure.embedded import shutdown_watchdog
+from orderwright.infrastructure.embedded import stop_orphaned_postgres
 from orderwright.infrastructure.embedded.server import EmbeddedPostgres
 
 _STOP_SCRIPT = (
@@ -58,7 +58,7 @@ def _release(server: EmbeddedPostgres, data_dir: Path, users_lock: int) -> None:
 
 
 def _start_watchdog(data_dir: Path) -> None:
-    command = [sys.executable, "-I", "-S", shutdown_watchdog.__file__, str(data_dir.absolute()), _STOP_SCRIPT]
+    command = [sys.executable, "-I", "-S", stop_orphaned_postgres.__file__, str(data_dir.absolute()), _STOP_SCRIPT]
     subprocess.run(
         command,
         stdin=subprocess.DEVNULL,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.submission import errors, parse, schema
+from orderwright.application.submission import parse, schema, validation_errors
 from orderwright.application.support import json_stream_splitter, secret_files, text_files
 from orderwright.infrastructure.gateways import connection, response_classification
 from orderwright.infrastructure.messaging import wakeup_codec
@@ -41,7 +41,7 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
     [
         ("Order document", [parse.MAX_BYTES, parse.MAX_VALUES, schema.MAX_LINES]),
         ("Line quantity", [schema.MAX_QUANTITY]),
-        ("Validation errors", [errors.MAX_ERRORS]),
+        ("Validation errors", [validation_errors.MAX_ERRORS]),
         ("Wake-up message", [wakeup_codec.MAX_BYTES, wakeup_codec.MAX_ORDERS]),
         ("Broker message", [BrokerSettings(url="memory://").body_limit]),
         ("Gateway response", [connection.MAX_HEADER_BYTES, connection.MAX_BODY_BYTES]),

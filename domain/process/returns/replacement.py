@@ -34,7 +34,9 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
     if new.view.order.placed:
         raise CommandRefused(f"order {decode_id(order_id)} already exists; choose another ID", field="replacement_id")
     if unknown := new.skus.keys() - quantities.keys():
-        raise CommandRefused(f"the return has no unit of order line {min(unknown)} to exchange", field="skus")
+        raise CommandRefused(
+            f"order line {min(unknown)} cannot be exchanged, because it is not among the returned units", field="skus"
+        )
     free = Money(amount=0, currency=original.total.currency)
     values = original.customs_values()
     placed = replace(

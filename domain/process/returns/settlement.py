@@ -83,7 +83,9 @@ def _require_known_payment(paid: OrderView) -> None:
             "can receive the returned goods now, but settle the return only after the dispute is decided"
         )
     if paid.payment.needs_sync():
-        raise CommandRefused("the payment is waiting to be synchronized with the payment provider; try again later")
+        raise CommandRefused(
+            "Orderwright must first fetch the payment's current state from the payment provider; try again later"
+        )
 
 
 def _covered_by_earlier_refunds(

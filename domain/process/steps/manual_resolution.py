@@ -43,7 +43,9 @@ def resolve_manually(
         return _settle_refund(view, key, happened, reference, context)
     step = DEFINITIONS[key.step]
     if step.manual is None or step.conclude is None or not can_resolve(view, key):
-        raise CommandRefused(f"{key}: this step has no pending external call to resolve")
+        raise CommandRefused(
+            f"{key}: this step has no pending external call to resolve; retry or discard its dead letter instead"
+        )
     if happened:
         if not reference.strip() and step.manual.needs_reference:
             raise CommandRefused(

@@ -13,7 +13,7 @@ from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
 
-_NO_UNPAID_PARCELS = "the order has no shipped parcel with a failed payment"
+_NO_UNPAID_PARCELS = "there is nothing to collect: the order has no shipped parcel with a failed payment"
 
 
 def unpaid_parcel_numbers(view: OrderView) -> list[int]:

@@ -110,7 +110,9 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
     form, manager = context.request.form, context.services.dead_letters
     happened = {"yes": True, "no": False}.get(form.get("happened", ""))
     if happened is None:
-        raise CommandRefused("select whether the operation took effect", field="happened")
+        raise CommandRefused(
+            "no outcome was selected; select whether the external service performed the operation", field="happened"
+        )
     reference, captured, actor = form.get("reference", "").strip(), "captured" in form, operator(context)
     if not happened:
         if (reference or captured) and "confirmed" in form:

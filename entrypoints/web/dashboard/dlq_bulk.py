@@ -36,7 +36,10 @@ def process_batch(context: RequestContext) -> Page:
     if "until" not in form:
         total = manager.count(matching)
         if _number(context.request, "count") != total:
-            raise CommandRefused(f"{total} dead letters match now: enter that number to confirm", field="count")
+            raise CommandRefused(
+                f"{total} dead letters match now, which is not the number that you entered: enter {total} to confirm",
+                field="count",
+            )
     previous = {name: _number(context.request, name) for name in ("done", "not_done")}
     limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
     batch = manager.page(matching, after=_number(context.request, "after"), limit=limit)
@@ -74,7 +77,7 @@ def _until(request: Request) -> datetime | None:
     except ValueError:
         until = None
     if until is None or until.tzinfo is None:
-        raise CommandRefused("the form is incomplete: start again from the dead letter list")
+        raise CommandRefused("the submitted form is incomplete: start again from the dead letter list")
     return until
 
 

@@ -9,7 +9,7 @@ from werkzeug import Request
 
 from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
-from orderwright.application.submission.errors import Refusal
+from orderwright.application.submission.validation_errors import Refusal
 from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
@@ -30,7 +30,7 @@ def note(request: Request) -> str:
 def required_reason(request: Request) -> str:
     """Parse the required reason."""
     if not (reason := parse_note(request.form.get("note", "").strip(), "reason")):
-        raise CommandRefused("is required; it is stored with the change", field="reason")
+        raise CommandRefused("a reason is required; it is stored with the change", field="reason")
     return reason
 
 
@@ -72,7 +72,7 @@ def idempotency_key(request: Request) -> str:
     """Return the form's random ID, so that submitting it twice has one effect."""
     form_id = request.form.get("id", "")
     if not _ID.fullmatch(form_id):
-        raise CommandRefused("the form is incomplete: reload the page")
+        raise CommandRefused("the submitted form is incomplete: reload the page")
     return form_id
 
 

@@ -28,7 +28,9 @@ def index(context: RequestContext) -> Page:
 def item_form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the form that dismisses or settles an item."""
     if (item := _item(context, order_id)) is None:
-        raise CommandRefused(f"the selected problem with order {order_id} no longer needs attention")
+        raise CommandRefused(
+            f"the selected problem with order {order_id} no longer needs attention, so nothing was changed"
+        )
     return Page(f"forms/{name}.html", {"item": item, "order_id": order_id})
 
 

@@ -57,7 +57,7 @@ def hold(context: RequestContext, order_id: str) -> Redirect:
 def release(context: RequestContext, order_id: str) -> ViewResult:
     """Release one hold, or all holds. A release that has an effect on money needs confirmation."""
     if "confirmed" in context.request.form and "reason" not in context.request.form:
-        raise CommandRefused("choose the hold to release", field="reason")
+        raise CommandRefused("no hold was selected; choose the hold to release", field="reason")
     reason = choice(context.request, "reason", HoldReason) if context.request.form.get("reason") else None
     command = ReleaseOrder(order_id, reason=reason, note=note(context.request))
     done = Redirect("This hold is released." if reason else "The order is released.", "order", {"order_id": order_id})
@@ -71,7 +71,9 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
     """Cancel all unshipped units, or the selected ones."""
     selected, scope = lines(context.request), context.request.form.get("scope")
     if scope == "lines" and not selected:
-        raise CommandRefused("enter the units to cancel, or choose all unshipped units", field="lines")
+        raise CommandRefused(
+            "no quantity was entered; enter the units to cancel, or choose all unshipped units", field="lines"
+        )
     if scope != "lines" and selected:
         raise CommandRefused(
             'you entered quantities but chose to cancel all units: choose "Only these units", or clear the quantities',
@@ -90,7 +92,7 @@ def refund(context: RequestContext, order_id: str) -> ViewResult:
     implied = next((option for option, is_entered in entered.items() if is_entered), None)
     scope = choice(request, "scope", RefundScope) if "scope" in request.form else implied
     if scope is None:
-        raise CommandRefused("choose what to refund", field="scope")
+        raise CommandRefused("no refund option was selected; choose what to refund", field="scope")
     for option, is_entered in entered.items():
         if is_entered and option is not scope:
             raise CommandRefused(

@@ -27,9 +27,9 @@ def hash_password(password: str, name: str = "") -> str:
     if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
         raise CommandRefused(f"must have {MIN_LENGTH} to {MAX_LENGTH} characters", field="password")
     if len(set(password)) < 5 or (name and name.casefold() in password.casefold()):
-        raise CommandRefused("is too easy to guess: use several unrelated words", field="password")
+        raise CommandRefused("the password is too easy to guess: use several unrelated words", field="password")
     if is_common(password):
-        raise CommandRefused("is too common: use several unrelated words", field="password")
+        raise CommandRefused("the password is too common: use several unrelated words", field="password")
     with _HASH_LOCK:
         return _HASHER.hash(password)
 

@@ -112,7 +112,7 @@ def resolve_replacement(context: RequestContext, order_id: str) -> ViewResult:
 def _required_lines(request: Request) -> list[tuple[int, int]]:
     """Parse the quantities. An empty form is an error, because a command without lines applies to all units."""
     if not (selected := lines(request)):
-        raise CommandRefused("enter at least one unit", field="lines")
+        raise CommandRefused("no quantity was entered; enter at least one unit", field="lines")
     return selected
 
 

@@ -30,7 +30,7 @@ def setting_form(context: RequestContext) -> Page:
     """Show the form that changes a live setting."""
     name, descriptions = context.request.form.get("name") or context.query_param("name") or "", setting_descriptions()
     if name not in descriptions:
-        raise CommandRefused("choose a setting on the Settings page")
+        raise CommandRefused("the setting name is missing or unknown; select a setting from the list")
     values = context.services.runtime.live_settings.effective(context.services.settings.current()).live_values()
     return Page("forms/setting.html", {"name": name, "description": descriptions[name], "value": values[name]})
 

@@ -43,7 +43,9 @@ def adjust(context: RequestContext) -> ViewResult:
     warehouse, sku, quantity = _item(context)
     sign = {"add": 1, "remove": -1}.get(context.request.form.get("direction", ""))
     if sign is None:
-        raise CommandRefused("choose whether to add or write off the units", field="direction")
+        raise CommandRefused(
+            "the type of stock adjustment is missing; choose whether to add or write off the units", field="direction"
+        )
     command = AdjustStock(warehouse, sku, sign * quantity, reason=required_reason(context.request))
     return _confirm(context, command, "Stock adjustment", "Stock adjusted.")
 

@@ -59,7 +59,9 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
     form = context.request.form
     if not lines(context.request) and any(text.strip() for name, text in form.items() if name.startswith("line-")):
         raise CommandRefused(
-            "enter the units that shipped, or leave all quantities empty to ship the whole parcel", field="lines"
+            "all quantities are zero; enter the units that shipped, or leave all quantities empty to ship the "
+            "whole parcel",
+            field="lines",
         )
     command = ShipParcel(
         order_id,

@@ -65,7 +65,8 @@ def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
             build.fill_to(pages, positions)
             if build.stop:
                 raise CommandRefused(
-                    f"the rebuilt projection fails at {build.stop.reason}; fix the projection's code and run "
+                    f"cannot compare the tables, because the rebuild failed at {build.stop.reason}; fix the "
+                    "projection's code and run "
                     "`orderwright replay` again"
                 )
             return [

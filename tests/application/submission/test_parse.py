@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from orderwright.application.submission import MAX_BYTES, Refusal, content_hash, encode_order, parse_order, to_placed
-from orderwright.application.submission.errors import MAX_ERRORS
 from orderwright.application.submission.parse import NOT_UTF8
 from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
+from orderwright.application.submission.validation_errors import MAX_ERRORS
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.personal import Sealed
 from orderwright.domain.values import Address
