@@ -82,7 +82,9 @@ def _calls(evidence: Evidence) -> Iterator[tuple[datetime, str, str]]:
 
     Skip calls that arrive just as a network partition ends, because they were sent much earlier.
     """
-    partition_ends = [parse_timestamp(line["at"]) for line in evidence.history or [] if line.get("mark") == "way open"]
+    partition_ends = [
+        parse_timestamp(line["at"]) for line in evidence.history or [] if line.get("mark") == "gateway reachable"
+    ]
     for row in (evidence.ledger or {}).get("calls", []):
         lookup_service = SERVICE_BY_LOOKUP.get("".join(row["subject"].split(":")[1:2]), "carrier")
         at = datetime.fromtimestamp(row["at"] / 1000, tz=evidence.snapshot_time.tzinfo)
