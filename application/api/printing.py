@@ -5,7 +5,7 @@ They use GET, because the API stores POST responses for idempotent retries, and 
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Id
-from orderwright.application.printing.batch import PrintBatch, Selection
+from orderwright.application.printing.batch_types import PrintBatch, Selection
 
 
 def print_labels(

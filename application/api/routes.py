@@ -8,7 +8,14 @@ from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.returns import get_return, list_returns
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands import attention, claims, parcels, payments, returns, shop_changes
+from orderwright.application.commands import (
+    dismiss_problems,
+    lost_and_damaged_parcels,
+    parcels,
+    payments,
+    returns,
+    shop_changes,
+)
 from orderwright.application.commands import orders as order_commands
 from orderwright.application.commands import stock as stock_commands
 from orderwright.application.commands.command import Command
@@ -43,13 +50,13 @@ _TABLE = (
     _command(order_commands.ReleaseOrder, "/orders/{order_id}/release", Scope.ORDERS),
     _command(order_commands.ChangeAddress, "/orders/{order_id}/change-address", Scope.ORDERS),
     _command(shop_changes.FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
-    _command(attention.DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
+    _command(dismiss_problems.DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
     _command(payments.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
     _command(payments.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
     _command(payments.RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
     _command(payments.ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
     _command(payments.CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
-    _command(attention.SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
+    _command(dismiss_problems.SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
     _command(returns.CreateReturn, "/orders/{order_id}/create-return", Scope.ORDERS),
     _command(returns.ApproveReturn, "/orders/{order_id}/approve-return", Scope.ORDERS),
     _command(returns.RejectReturn, "/orders/{order_id}/reject-return", Scope.ORDERS),
@@ -57,8 +64,12 @@ _TABLE = (
     _command(returns.RequestReturnLabel, "/orders/{order_id}/request-return-label", Scope.ORDERS),
     _command(returns.ReceiveReturn, "/orders/{order_id}/receive-return", Scope.WAREHOUSE),  # see ARGUMENT_SCOPES
     _command(returns.SettleReturn, "/orders/{order_id}/settle-return", Scope.PAYMENTS),
-    _command(claims.ResolveParcel, "/orders/{order_id}/resolve-parcel", Scope.PAYMENTS),
-    _command(claims.ResolveCancelledReplacement, "/orders/{order_id}/resolve-cancelled-replacement", Scope.PAYMENTS),
+    _command(lost_and_damaged_parcels.ResolveParcel, "/orders/{order_id}/resolve-parcel", Scope.PAYMENTS),
+    _command(
+        lost_and_damaged_parcels.ResolveCancelledReplacement,
+        "/orders/{order_id}/resolve-cancelled-replacement",
+        Scope.PAYMENTS,
+    ),
     _command(parcels.ShipParcel, "/orders/{order_id}/ship", Scope.WAREHOUSE),
     _command(parcels.ReportShortPick, "/orders/{order_id}/report-short-pick", Scope.WAREHOUSE),
     _command(parcels.MarkReadyForPickup, "/orders/{order_id}/mark-ready-for-pickup", Scope.WAREHOUSE),

@@ -132,7 +132,7 @@ class CommandResult:
     awaited: tuple[str, ...] = ()
     """The idempotency keys of the external calls that must finish before a pending cancellation can complete."""
     refusal: TooLate | None = field(default=None, compare=False)
-    """The reason for `too_late`, if the request was rejected without being recorded."""
+    """Why the status is `too_late`, such as a closed order. None if the rejection was stored as an event."""
 
     @property
     def applied(self) -> bool:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.doctor.findings import Finding
 
 if TYPE_CHECKING:
-    from orderwright.application.intake.outbox import Outbox
+    from orderwright.application.intake.outbox_interface import Outbox
 
 MAX_WAIT = timedelta(minutes=1)
 

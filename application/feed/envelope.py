@@ -25,7 +25,7 @@ E_co = TypeVar("E_co", covariant=True)
 class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
     """An event with its position, time and subject. Order IDs and SKUs are as the shop wrote them, also in `event`.
 
-    Personal data stays encrypted. Payment tokens, and personal data and notes that were stored unencrypted, are
+    Encrypted data is not decrypted. All payment tokens, and any unencrypted personal data or notes, are
     replaced by `[redacted]`. Idempotency keys are unchanged, so that they match external services' records.
     """
 

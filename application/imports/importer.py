@@ -13,7 +13,7 @@ from orderwright.application.imports.converted_batch import ConvertedBatch, Vali
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-from orderwright.application.intake.submit import Acceptor, Stop, SubmitSettings, store_with_retries
+from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSettings, store_with_retries
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.submission import FieldError, content_hash

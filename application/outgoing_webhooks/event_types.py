@@ -8,7 +8,7 @@ from typing import Any, get_args
 from msgspec import Struct
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.outgoing_webhooks import payloads
+from orderwright.application.outgoing_webhooks import payload_schemas
 from orderwright.application.queries.returns import return_entry
 from orderwright.domain import fulfillment, order, payment, returns
 from orderwright.domain.errors import CommandRefused
@@ -48,44 +48,46 @@ def validate_patterns(patterns: Sequence[str]) -> None:
             raise CommandRefused(f"{pattern!r} matches no event type; choose from {names}", field="event")
 
 
-def _lines(units: Iterable[Units], view: OrderView) -> list[payloads.Line]:
+def _lines(units: Iterable[Units], view: OrderView) -> list[payload_schemas.Line]:
     lines = {line.number: line for line in view.order.placed.lines} if view.order.placed else {}
     return [
-        payloads.Line(unit.line, lines[unit.line].line_id or None, decode_id(lines[unit.line].sku), unit.quantity)
+        payload_schemas.Line(
+            unit.line, lines[unit.line].line_id or None, decode_id(lines[unit.line].sku), unit.quantity
+        )
         for unit in units
     ]
 
 
-def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> payloads.AcceptedOrder:
+def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> payload_schemas.AcceptedOrder:
     placed = envelope.event
-    lines = [payloads.Line(line.number, line.line_id or None, line.sku, line.quantity) for line in placed.lines]
-    return payloads.AcceptedOrder(placed.order_id, placed.total.amount, placed.total.currency, lines)
+    lines = [payload_schemas.Line(line.number, line.line_id or None, line.sku, line.quantity) for line in placed.lines]
+    return payload_schemas.AcceptedOrder(placed.order_id, placed.total.amount, placed.total.currency, lines)
 
 
-def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: OrderView) -> payloads.OrderHold:
-    return payloads.OrderHold(decode_id(view.order_id), envelope.event.reason, sorted(view.order.holds))
+def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: OrderView) -> payload_schemas.OrderHold:
+    return payload_schemas.OrderHold(decode_id(view.order_id), envelope.event.reason, sorted(view.order.holds))
 
 
-def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> payloads.Cancellation | None:
+def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> payload_schemas.Cancellation | None:
     if not (envelope.event.units and view.order.placed):
         return None
     ordered = sum(line.quantity for line in view.order.placed.lines)
     partial = sum(unit.quantity for unit in view.order.cancelled) < ordered
     lines = _lines(envelope.event.units, view)
-    return payloads.Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
+    return payload_schemas.Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
 
 
-def _closed(envelope: Envelope[order.OrderClosed], view: OrderView) -> payloads.ClosedOrder:
-    return payloads.ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
+def _closed(envelope: Envelope[order.OrderClosed], view: OrderView) -> payload_schemas.ClosedOrder:
+    return payload_schemas.ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
 
 
-def _parcel(envelope: Envelope[Any], view: OrderView) -> payloads.Parcel:
+def _parcel(envelope: Envelope[Any], view: OrderView) -> payload_schemas.Parcel:
     number = envelope.parcel or 0
     parcel = view.fulfillments[number]
     if isinstance(envelope.event, fulfillment.SentAnyway):
         parcel = parcel.as_reported(envelope.event)
     carrier, tracking = (parcel.carrier, parcel.tracking) if parcel.is_numbered else (None, None)
-    return payloads.Parcel(
+    return payload_schemas.Parcel(
         order_id=decode_id(view.order_id),
         parcel=number,
         warehouse=(parcel.created.warehouse or None) if parcel.created else None,
@@ -95,38 +97,44 @@ def _parcel(envelope: Envelope[Any], view: OrderView) -> payloads.Parcel:
     )
 
 
-def _lost(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> payloads.Parcel | None:
+def _lost(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> payload_schemas.Parcel | None:
     return _parcel(envelope, view) if envelope.event.fate == "lost" else None
 
 
-def _returned_to_sender(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> payloads.Parcel | None:
+def _returned_to_sender(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> payload_schemas.Parcel | None:
     return _parcel(envelope, view) if envelope.event.fate == "returned" else None
 
 
-def _payment(envelope: Envelope[Any], view: OrderView) -> payloads.PaymentChange | None:
+def _payment(envelope: Envelope[Any], view: OrderView) -> payload_schemas.PaymentChange | None:
     event, money = envelope.event, envelope.event.amount
     if not money.amount:
         return None
     reference = getattr(event, "reference", None) or getattr(event, "payment", None)
-    return payloads.PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel)
+    return payload_schemas.PaymentChange(
+        decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel
+    )
 
 
-def _return(envelope: Envelope[Any], view: OrderView) -> payloads.Return:
+def _return(envelope: Envelope[Any], view: OrderView) -> payload_schemas.Return:
     item = view.returns.require(envelope.event.number)
     lines = _lines(item.opened.units, view)
-    return payloads.Return(decode_id(view.order_id), item.opened.number, item.reason, item.opened.warehouse, lines)
+    return payload_schemas.Return(
+        decode_id(view.order_id), item.opened.number, item.reason, item.opened.warehouse, lines
+    )
 
 
-def _return_label(envelope: Envelope[returns.ReturnLabelPurchased], view: OrderView) -> payloads.ReturnLabel | None:
+def _return_label(
+    envelope: Envelope[returns.ReturnLabelPurchased], view: OrderView
+) -> payload_schemas.ReturnLabel | None:
     label = envelope.event
     if view.returns.require(label.number).status is returns.ReturnStatus.CANCELLED:
         return None
-    return payloads.ReturnLabel(decode_id(view.order_id), label.number, label.carrier, label.tracking)
+    return payload_schemas.ReturnLabel(decode_id(view.order_id), label.number, label.carrier, label.tracking)
 
 
-def _return_received(envelope: Envelope[returns.ReturnReceived], view: OrderView) -> payloads.ReturnReceipt:
+def _return_received(envelope: Envelope[returns.ReturnReceived], view: OrderView) -> payload_schemas.ReturnReceipt:
     receipt = envelope.event
-    return payloads.ReturnReceipt(
+    return payload_schemas.ReturnReceipt(
         order_id=decode_id(view.order_id),
         number=receipt.number,
         warehouse=receipt.warehouse,
@@ -136,9 +144,9 @@ def _return_received(envelope: Envelope[returns.ReturnReceived], view: OrderView
     )
 
 
-def _return_settled(envelope: Envelope[returns.ReturnSettled], view: OrderView) -> payloads.ReturnSettlement:
+def _return_settled(envelope: Envelope[returns.ReturnSettled], view: OrderView) -> payload_schemas.ReturnSettlement:
     settled, entry = envelope.event, return_entry(view, envelope.event.number)
-    return payloads.ReturnSettlement(
+    return payload_schemas.ReturnSettlement(
         order_id=entry.order_id,
         number=entry.number,
         reason=entry.reason,
@@ -152,9 +160,9 @@ def _return_settled(envelope: Envelope[returns.ReturnSettled], view: OrderView) 
     )
 
 
-def _stock(envelope: Envelope[StockEvent], stock: Stock) -> payloads.StockLevel:
+def _stock(envelope: Envelope[StockEvent], stock: Stock) -> payload_schemas.StockLevel:
     levels = (stock.on_hand, stock.allocated, stock.backordered, stock.available())
-    return payloads.StockLevel(envelope.warehouse or "", envelope.sku or "", *levels)
+    return payload_schemas.StockLevel(envelope.warehouse or "", envelope.sku or "", *levels)
 
 
 EVENT_TYPES = (

@@ -5,7 +5,7 @@ from contextlib import closing
 from datetime import timedelta
 
 from orderwright.application.outgoing_webhooks.event_types import validate_patterns
-from orderwright.application.outgoing_webhooks.messages import build_test_message
+from orderwright.application.outgoing_webhooks.message_builder import build_test_message
 from orderwright.application.outgoing_webhooks.signing import create_secret, decrypt_secrets, send_signed
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.outgoing_webhooks import (

@@ -8,7 +8,13 @@ from typing import NamedTuple
 from orderwright.application.commands.command import check_warehouse
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.printing.batch import PrintBatch, Selection, SkippedParcel, check_batch_size, parse_parcel
+from orderwright.application.printing.batch_types import (
+    PrintBatch,
+    Selection,
+    SkippedParcel,
+    check_batch_size,
+    parse_parcel,
+)
 from orderwright.application.printing.html_documents import HTML, Slip, render_slips
 from orderwright.application.printing.label_file import LabelFile
 from orderwright.application.queries.label_documents import LabelDocuments

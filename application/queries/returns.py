@@ -32,7 +32,7 @@ class ReturnLine:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReturnEntry:
-    """One return or claim."""
+    """A customer return, or a claim for a parcel that was lost, damaged or returned to the sender."""
 
     order_id: str
     number: int

@@ -21,7 +21,7 @@ from orderwright.domain.process.order_view import (
 from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
-from orderwright.domain.returns import emails as return_emails
+from orderwright.domain.returns import email_scheduling as return_emails
 
 
 class Template:

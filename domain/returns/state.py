@@ -36,7 +36,7 @@ class ReturnStatus(StrEnum):
 
 
 class Return(Struct, frozen=True, kw_only=True):
-    """One return or claim."""
+    """A customer return, or a claim for a parcel that was lost, damaged or returned to the sender."""
 
     opened: ReturnRequested | ClaimOpened
     status: ReturnStatus

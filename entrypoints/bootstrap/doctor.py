@@ -11,13 +11,13 @@ from orderwright.application.doctor import (
     incoming_webhooks,
     installation,
     job_queue,
-    orders,
     outbox,
     outgoing_webhooks,
     postgres_safety,
     read_models,
     runtime_settings,
     stalled_allocation,
+    stuck_orders,
 )
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.queries import attention_health_findings
@@ -64,7 +64,7 @@ def health_checks(
         guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
         webhooks=lambda: incoming_webhooks.examine(runtime.webhooks.inbox()),
         outgoing_webhooks=lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
-        orders=lambda: orders.examine(
+        orders=lambda: stuck_orders.examine(
             storage.store(),
             storage.diagnosis(),
             runtime.policy(),
@@ -72,7 +72,7 @@ def health_checks(
             verify_all=verify_all,
         ),
         attention=lambda: attention_health_findings.examine(runtime.queries.attention),
-        audit=lambda: orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
+        audit=lambda: stuck_orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
         full_scan=lambda: full_scan.examine(
             storage.store(),
             storage.store().stock,

@@ -38,7 +38,7 @@ class OutgoingWebhooks:
 
     def sender(self, heartbeat: HeartbeatPort | None = None) -> "WebhookSender":
         """Create the process that sends webhooks."""
-        from orderwright.application.outgoing_webhooks.messages import MessageBuilder
+        from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
         from orderwright.workers.outgoing_webhooks.endpoint_sender import SenderDependencies
         from orderwright.workers.outgoing_webhooks.process import WebhookSender
 

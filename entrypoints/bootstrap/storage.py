@@ -28,7 +28,7 @@ from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, Pos
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
-    from orderwright.application.intake.outbox import Outbox
+    from orderwright.application.intake.outbox_interface import Outbox
     from orderwright.application.ports.shipping_labels import LabelFiles
     from orderwright.application.queries.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections

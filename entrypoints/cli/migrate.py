@@ -88,8 +88,9 @@ def grants(  # noqa: PLR0913 - one parameter per option
     keys: Annotated[
         str | None,
         typer.Option(
-            help="database role that gets access to the customers' encryption keys instead of the --writer role; "
-            "use the same role in the `keys_url` setting"
+            help="separate database role for the customers' encryption keys. If set, the --writer role cannot "
+            "access the keys. "
+            "Use this role in the `keys_url` setting"
         ),
     ] = None,
     broker: Annotated[

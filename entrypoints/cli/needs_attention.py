@@ -60,7 +60,7 @@ def dismiss(
     cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Remove a problem from `attention list` without changing the order. For dead letters, use `dlq discard`."""
-    from orderwright.application.commands.attention import DismissItem
+    from orderwright.application.commands.dismiss_problems import DismissItem
 
     request = DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -71,7 +71,7 @@ def settle(
     cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
-    from orderwright.application.commands.attention import SettleMoneyOwed
+    from orderwright.application.commands.dismiss_problems import SettleMoneyOwed
 
     request = SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
     return execute(cli, request, key=key, dry_run=dry_run)

@@ -62,7 +62,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     order_id: Annotated[str | None, typer.Argument(metavar="ORDER", help="order ID; omit with --file")] = None,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="units to cancel: 2:1 is one unit of order line 2 (numbered from 1); repeatable"),
+        typer.Option(help="units to cancel, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; repeatable"),
     ] = None,
     file: Annotated[
         Path | None,

@@ -19,7 +19,10 @@ Problem = Annotated[
 ]
 Affected = Annotated[
     list[str] | None,
-    typer.Option(help="lost, damaged or returned units: 2:1 is one unit of order line 2 (default: the whole parcel)"),
+    typer.Option(
+        help="lost, damaged or returned units, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1 "
+        "(default: the whole parcel)"
+    ),
 ]
 Restock = Annotated[
     bool, typer.Option("--restock", help="add the parcel's goods to stock, because they are back at the warehouse")
@@ -44,7 +47,7 @@ def reship(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Send the goods of a lost, damaged or returned parcel again, as a free replacement order."""
-    from orderwright.application.commands.claims import ResolveParcel
+    from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
 
     request = ResolveParcel(
         checked_id(order_id),
@@ -79,7 +82,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Refund the goods of a lost, damaged or returned parcel."""
-    from orderwright.application.commands.claims import ResolveParcel
+    from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
 
     build = partial(
         ResolveParcel,

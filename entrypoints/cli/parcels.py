@@ -75,7 +75,10 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     carrier: Annotated[str, typer.Option(help="the carrier's name")] = "",
     line: Annotated[
         list[str] | None,
-        typer.Option(help="units shipped: 2:1 is one unit of order line 2; the remaining units ship in another parcel"),
+        typer.Option(
+            help="units shipped, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; the remaining "
+            "units ship in another parcel"
+        ),
     ] = None,
     key: Key = "",
     dry_run: DryRun = False,
@@ -148,7 +151,9 @@ def short(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     parcel: Number = None,
-    line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of order line 2")],
+    line: Annotated[
+        list[str], typer.Option(help="the missing units, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1")
+    ],
     additional: Annotated[
         bool,
         typer.Option(

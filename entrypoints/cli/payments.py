@@ -32,7 +32,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     order_id: OrderId,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="units to refund: 2:1 is one unit of order line 2 (numbered from 1); repeatable"),
+        typer.Option(help="units to refund, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; repeatable"),
     ] = None,
     shipping: Annotated[
         bool, typer.Option("--shipping", help="refund the shipping charge, alone or with --line")
@@ -55,7 +55,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.submission import parse_amount
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
-        raise Usage("specify what to refund: --line 2:1, --shipping, --amount 5.00, or --all")
+        raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
     lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)

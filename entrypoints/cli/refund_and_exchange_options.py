@@ -31,7 +31,7 @@ Skus = Annotated[
     list[str] | None,
     typer.Option(
         "--sku",
-        help="send a different product as the replacement: 2:CUP-L sends SKU CUP-L for order line 2; repeatable",
+        help="send a different product as the replacement, as LINE:SKU, such as 2:CUP-L; repeatable",
     ),
 ]
 ShipTo = Annotated[
@@ -65,7 +65,7 @@ def parse_skus(options: list[str] | None) -> dict[int, str]:
     for text in options or ():
         line, _, sku = text.partition(":")
         if not (line.isdecimal() and sku) or int(line) in skus:
-            raise Usage(f"--sku {text}: write 2:CUP-L to send CUP-L for order line 2, and name each line only once")
+            raise Usage(f"--sku {text}: expected LINE:SKU, such as 2:CUP-L, with each order line named only once")
         skus[int(line)] = sku
     return skus
 

@@ -1,7 +1,7 @@
 """Import all command modules and assign each command to a section of `--help`."""
 
 from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
-    alerts,
+    alert_worker,
     api_tokens,
     background_processes,
     breakers,

@@ -63,7 +63,8 @@ def create(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     line: Annotated[
-        list[str] | None, typer.Option(help="units to return: 2:1 is one unit of order line 2; repeatable")
+        list[str] | None,
+        typer.Option(help="units to return, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; repeatable"),
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="return all units that can be returned")] = False,
     reason: Annotated[ReturnReason, typer.Option(help="the customer's reason for the return")] = ReturnReason.OTHER,
@@ -85,7 +86,7 @@ def create(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.commands.returns import CreateReturn
 
     if bool(line) == everything:
-        raise Usage("specify what the customer returns: either --line 2:1 or --all")
+        raise Usage("specify what the customer returns: either --line LINE:QUANTITY or --all")
     request = CreateReturn(
         checked_id(order_id),
         lines=parse_lines(line),
@@ -169,14 +170,16 @@ def receive(  # noqa: PLR0913 - one parameter per option
     line: Annotated[
         list[str] | None,
         typer.Option(
-            help="returned units that arrived: 2:1 is one unit of order line 2 (default: all units that are still "
+            help="returned units that arrived, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1 "
+            "(default: all units that are still "
             "expected)"
         ),
     ] = None,
     damaged: Annotated[
         list[str] | None,
         typer.Option(
-            help="with --restock, the damaged units to write off instead of restocking: 2:1 is one unit of order line 2"
+            help="with --restock, the damaged units to write off instead of restocking, as LINE:QUANTITY, such "
+            "as 2:1 for order line 2, quantity 1"
         ),
     ] = None,
     warehouse: Annotated[
@@ -201,7 +204,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
     if restock == write_off:
         raise Usage(
-            "specify either --restock or --write-off; to write off only some units, use --restock with --damaged 2:1"
+            "specify either --restock or --write-off; to write off only some units, use --restock with "
+            "--damaged LINE:QUANTITY"
         )
     build = partial(
         ReceiveReturn,
@@ -276,7 +280,7 @@ def resolve_cancelled(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Compensate the customer for the cancelled units of a replacement order."""
-    from orderwright.application.commands.claims import ResolveCancelledReplacement
+    from orderwright.application.commands.lost_and_damaged_parcels import ResolveCancelledReplacement
 
     build = partial(
         ResolveCancelledReplacement,

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from orderwright.application.imports.order_file import OrderFile
     from orderwright.application.intake.accept import Intake
     from orderwright.application.intake.parallel_submit import ProcessPool
-    from orderwright.application.intake.submit import SubmitSettings
+    from orderwright.application.intake.submit_file import SubmitSettings
     from orderwright.application.intake.submit_report import SubmitReport
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -72,7 +72,7 @@ def submit(  # noqa: PLR0913 - one argument per option
     Exit codes: 0 all accepted or skipped, 4 some accepted, 1 none accepted, 5 database unreachable,
     130 interrupted.
     """
-    from orderwright.application.intake.submit import SubmitSettings
+    from orderwright.application.intake.submit_file import SubmitSettings
     from orderwright.application.intake.submit_report import exit_code
 
     options = OrderFileOptions(shop, mapping, encoding, id_prefix, sku_from_name, include_unpaid)
@@ -96,7 +96,7 @@ def _submit(
     cli: Cli, source: "FileIO", export: "OrderFile | None", settings: "SubmitSettings", rejects: BinaryIO | None
 ) -> "SubmitReport":
     from orderwright.application.intake.parallel_submit import submit_parallel
-    from orderwright.application.intake.submit import submit_lines
+    from orderwright.application.intake.submit_file import submit_lines
     from orderwright.entrypoints.bootstrap import processes
 
     parallel = _is_large(source) and settings.rate is None

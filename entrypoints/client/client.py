@@ -19,7 +19,7 @@ from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-from orderwright.application.printing.batch import PrintBatch
+from orderwright.application.printing.batch_types import PrintBatch
 from orderwright.application.queries.returns import ReturnEntry
 from orderwright.application.submission import Refusal
 from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
@@ -175,7 +175,8 @@ class Client:
         """List orders, newest first. An order matches the filters once the projector has processed its events.
 
         Args:
-            customer_id: The shop's customer ID. None is refused, so that a guest never gets everyone's orders.
+            customer_id: The shop's customer ID. Omit it to list all orders. Passing None, such as a guest's
+                missing ID, raises an error.
             status: A value of `Order.status`.
             payment_status: A value of `Order.payment_status`.
             fulfillment_status: A value of `Order.fulfillment_status`.
@@ -356,7 +357,8 @@ class Client:
             dry_run: Compute the result without writing anything.
 
         Returns:
-            The command's status and effect. For 24 hours, a `duplicate` has the effect of the first call.
+            The command's status and effect. Repeating a key changes nothing; for 24 hours, the result
+            includes the first call's `effect`.
 
         Raises:
             NotFound: The order does not exist.

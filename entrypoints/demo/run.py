@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 import orjson
 
-from orderwright.application.intake.submit import SubmitSettings, submit_lines
+from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable, Unavailable
 from orderwright.entrypoints.bootstrap import Runtime, processes, settings_of
 from orderwright.entrypoints.demo import northwind, scenario, summary

@@ -3,8 +3,8 @@
 from collections.abc import Iterable
 from datetime import timedelta
 
-from orderwright.application.commands.claims import ResolveParcel
 from orderwright.application.commands.command import OrderCommand
+from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.returns import CreateReturn, ReceiveReturn

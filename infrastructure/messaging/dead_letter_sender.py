@@ -22,7 +22,7 @@ class DeadLetterSender:
     give_up_after: int = 20
 
     def __call__(self, inbound: Inbound, reason: str) -> None:
-        """Dead-letter a message. Keep only the start of an unreadable one; one over the delivery limit was readable."""
+        """Dead-letter a message. An unreadable message is cut to a shorter length than a readable one."""
         limit = BODY_LIMIT if inbound.deliveries > self.give_up_after else UNREADABLE_LIMIT
         self.publisher.publish([self._copy(inbound, reason, limit)])
         inbound.ack()

@@ -12,7 +12,7 @@ from datetime import timedelta
 from psycopg import IsolationLevel
 from psycopg import errors as pg
 
-from orderwright.application.intake.outbox import BatchHandler, PendingOrder
+from orderwright.application.intake.outbox_interface import BatchHandler, PendingOrder
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable

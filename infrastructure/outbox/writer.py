@@ -13,7 +13,7 @@ from typing import Any
 import psycopg
 from psycopg.rows import tuple_row
 
-from orderwright.application.intake.outbox import OutboxStatus
+from orderwright.application.intake.outbox_interface import OutboxStatus
 from orderwright.application.submission import FieldError
 from orderwright.application.support.trace_context import current_traceparent
 

@@ -1,8 +1,8 @@
 """Public exports of the commands that change orders and stock, with the types of their arguments and results."""
 
-from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
-from orderwright.application.commands.claims import ResolveCancelledReplacement, ResolveParcel
 from orderwright.application.commands.command import Command
+from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.lost_and_damaged_parcels import ResolveCancelledReplacement, ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import (
     DeliveryOutcome,

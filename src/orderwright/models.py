@@ -11,7 +11,7 @@ from orderwright.application.api.models import (
     Stock,
     StockLevel,
 )
-from orderwright.application.printing.batch import PrintBatch, SkippedParcel
+from orderwright.application.printing.batch_types import PrintBatch, SkippedParcel
 from orderwright.application.queries.returns import ReturnEntry, ReturnLine
 
 __all__ = [

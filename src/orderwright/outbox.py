@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 from unicodedata import normalize
 
-from orderwright.application.intake.outbox import OutboxStatus
+from orderwright.application.intake.outbox_interface import OutboxStatus
 from orderwright.application.submission import encode_order, parse_order
 from orderwright.entrypoints.bootstrap import outbox_writer
 

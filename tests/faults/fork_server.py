@@ -37,7 +37,7 @@ PRELOADED = (
     *(
         "orderwright.entrypoints.cli.registry",
         "orderwright.entrypoints.bootstrap",
-        "orderwright.application.intake.submit",
+        "orderwright.application.intake.submit_file",
         "orderwright.application.intake.accept",
         "orderwright.workers.intake.consumer",
     ),

@@ -20,7 +20,7 @@ PRELOADED = (
     "entrypoints.bootstrap.dependency_container",
     "entrypoints.bootstrap.processes",
     "application.intake.accept",
-    "application.intake.submit",
+    "application.intake.submit_file",
     "infrastructure.messaging.pgmq_connection",
 )
 """The CLI imports these lazily. A child that had to import them would spend part of a scenario's time limit on it."""

@@ -5,7 +5,7 @@ from typing import get_args, get_type_hints
 from msgspec.structs import fields
 
 from orderwright.application.outgoing_webhooks.event_types import EVENT_TYPES, EventType
-from orderwright.application.outgoing_webhooks.payloads import Line
+from orderwright.application.outgoing_webhooks.payload_schemas import Line
 from tools.reference.markdown import prose, table, type_name
 
 

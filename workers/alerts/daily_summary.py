@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from orderwright.application.ports.alerts import AlertChannel
-from orderwright.workers.alerts.emails import render_email
+from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.throttling import DAY, AlertEmail, AlertState, record_scan
 

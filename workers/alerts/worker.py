@@ -20,7 +20,7 @@ import structlog
 from orderwright.application.ports.alerts import AlertChannel
 from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.workers.alerts.emails import render_email
+from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.throttling import (
     AlertEmail,

@@ -14,7 +14,7 @@ from hashlib import sha256
 import structlog
 
 from orderwright.application.intake.accept import Refused
-from orderwright.application.intake.outbox import Outbox, OutboxStatus, PendingOrder
+from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.application.ports.messaging import INTAKE_QUEUE
 from orderwright.application.submission import Refusal, parse_order

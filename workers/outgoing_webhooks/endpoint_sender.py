@@ -19,7 +19,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.feed.reader import type_names
 from orderwright.application.leases.manager import Lease
 from orderwright.application.outgoing_webhooks.event_types import matching_types
-from orderwright.application.outgoing_webhooks.messages import MessageBuilder
+from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
 from orderwright.application.outgoing_webhooks.signing import decrypt_secrets, send_signed
 from orderwright.application.ports.dead_letters import DeadLetterStore, RejectedMessage
 from orderwright.application.ports.encryption import Decryptor

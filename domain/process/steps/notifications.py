@@ -10,7 +10,7 @@ from orderwright.domain.process.order_view import OrderView, process_stream
 from orderwright.domain.process.scheduling import Template
 from orderwright.domain.process.steps.context import Context, StepResult, require_placed, unexpected_response
 from orderwright.domain.process.steps.manual_responses import MANUAL
-from orderwright.domain.returns.emails import ReturnEmail, parse_ordinal
+from orderwright.domain.returns.email_scheduling import ReturnEmail, parse_ordinal
 from orderwright.domain.values import Units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Template
-from orderwright.domain.returns.emails import parse_ordinal
+from orderwright.domain.returns.email_scheduling import parse_ordinal
 
 __all__ = [
     "ADDRESS",

@@ -1,6 +1,6 @@
 """The dashboard home page: problems that need an operator, with forms to dismiss one or record a manual refund."""
 
-from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.validation import one_of
 from orderwright.application.queries.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused

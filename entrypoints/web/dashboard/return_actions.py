@@ -6,7 +6,7 @@ from typing import Any
 
 from werkzeug import Request
 
-from orderwright.application.commands import claims, returns
+from orderwright.application.commands import lost_and_damaged_parcels, returns
 from orderwright.application.commands.return_settlement import SettlingCommand
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.errors import CommandRefused
@@ -92,7 +92,7 @@ def settle(context: RequestContext, number: int, order_id: str) -> ViewResult:
 
 def resolve_parcel(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Reship or refund a lost, damaged or returned parcel."""
-    command = claims.ResolveParcel(
+    command = lost_and_damaged_parcels.ResolveParcel(
         order_id,
         parcel=number,
         problem=choice(context.request, "problem", ParcelProblem),
@@ -105,7 +105,7 @@ def resolve_parcel(context: RequestContext, number: int, order_id: str) -> ViewR
 
 def resolve_replacement(context: RequestContext, order_id: str) -> ViewResult:
     """Compensate the customer for a cancelled replacement order."""
-    command = claims.ResolveCancelledReplacement(order_id, **_terms(context, order_id))
+    command = lost_and_damaged_parcels.ResolveCancelledReplacement(order_id, **_terms(context, order_id))
     return _confirm(context, command, "The cancelled replacement is settled.")
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from orderwright.application.intake.accept import Accepted, Intake
-from orderwright.application.intake.submit import submit_lines
+from orderwright.application.intake.submit_file import submit_lines
 from orderwright.application.intake.submit_report import UNREACHABLE, exit_code
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import IntakeClosed

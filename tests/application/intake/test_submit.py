@@ -12,7 +12,7 @@ import pytest
 
 from orderwright.application.intake.accept import Accepted, Outcome
 from orderwright.application.intake.input_files import open_source
-from orderwright.application.intake.submit import SubmitSettings, submit_lines
+from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
 from orderwright.application.intake.submit_report import MAX_REPORTED_REJECTIONS, SubmitReport, exit_code
 from orderwright.application.submission import NOT_UTF8, OrderSubmission
 from orderwright.domain.errors import StoreUnavailable

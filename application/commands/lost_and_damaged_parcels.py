@@ -35,7 +35,8 @@ class ResolveParcel(SettlingCommand):
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
-        earlier_refunds: Whether earlier refunds were for these goods. Required if the order has such refunds.
+        earlier_refunds: `DEDUCT` if earlier refunds were for these goods, otherwise `IGNORE`. Required if an
+            earlier refund or a lost dispute could have covered them.
         note: An explanation, stored in the order's history.
     """
 
@@ -153,7 +154,8 @@ class ResolveCancelledReplacement(SettlingCommand):
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
-        earlier_refunds: Whether earlier refunds were for these goods. Required if the order has such refunds.
+        earlier_refunds: `DEDUCT` if earlier refunds were for these goods, otherwise `IGNORE`. Required if an
+            earlier refund or a lost dispute could have covered them.
         note: An explanation, stored in the order's history.
     """
 
