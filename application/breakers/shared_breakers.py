@@ -340,6 +340,8 @@ class SharedBreakers:
         name = local.breaker.dependency
         limit = int(local.breaker.rate(self._now(), self._limits) * self._limits.idle_s) + 1
         backlog = self._store.count_waiting(steps_calling(name, frozenset(Step)), min(limit, 100_000))
+        if backlog >= limit:
+            return  # only a lower bound, which would look small if recovery started or sped up during the count
         with local.update_lock:
             self._apply_shared(local, BacklogMeasured(backlog=backlog))
 

@@ -392,3 +392,19 @@ def test_service_without_breaker_is_never_limited(fleet: Fleet) -> None:
         breakers.report("nobody", run(number), SERVER_ERROR, 0.0)
     breakers.admit("nobody", run())
     assert breakers.grant("nobody", 7) == 7
+
+
+def test_recovery_that_starts_during_a_backlog_count_is_not_cut_short(fleet: Fleet, monkeypatch) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 1)
+
+    def count_while_a_probe_succeeds(_steps, limit):
+        calls(breakers, 1)
+        return min(1000, limit)
+
+    monkeypatch.setattr(breakers._store, "count_waiting", count_while_a_probe_succeeds)
+    fleet.seconds += 0.5
+    breakers.refresh()
+    assert fleet.state() is State.RECOVERING
