@@ -69,7 +69,7 @@ def with_history(dsn: str, events: int, orders: int) -> Benchmark:
     def run() -> Iterator[Figure]:
         figures = process_orders(dsn, Case(name="", orders=orders), next(numbers))
         yield _flow(f"{IN_PROCESS}, 1 worker, {events:,} preloaded events", figures)
-        name = "time to first plan, cold worker, preloaded database"
+        name = "time to first stock allocation, cold worker, preloaded database"
         yield Figure(name=name, value=figures.planned_s, unit="s")
 
     return run
@@ -78,7 +78,7 @@ def with_history(dsn: str, events: int, orders: int) -> Benchmark:
 def restarts(orders: int, events: int) -> Iterator[Figure]:
     for start in history.measure(orders, events):
         name = f"orders with {history.LINES} SKUs, {events:,} preloaded events, {start.name} start"
-        yield Figure(name=f"{name}: time to first plan", value=start.planned_s, unit="s")
+        yield Figure(name=f"{name}: time to first stock allocation", value=start.planned_s, unit="s")
         yield Figure(name=f"{name}: throughput", value=start.per_s, unit="orders/s")
 
 

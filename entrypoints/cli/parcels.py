@@ -129,7 +129,7 @@ def set_details(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Enter a parcel's weight, size or customs data. If the order is on hold because it lacks this data, release it."""
+    """Enter a parcel's weight, size or customs data. The command also releases a hold caused by the missing data."""
     from orderwright.application.commands.parcels import SetParcelDetails
     from orderwright.domain.shipping import CustomsEntry
 

@@ -1,6 +1,6 @@
 """The HTTP server for the fake external services. It listens on the loopback interface by default.
 
-The server executes the requests from one event loop iteration in one database transaction. New requests wait in the
+Requests that arrive together are executed as one batch, in one database transaction. New requests wait in the
 socket buffers until that transaction commits, so the server needs no threads or locks. It records a heartbeat every
 second, which tells the `orderwright health` command that it is alive.
 """

@@ -43,7 +43,8 @@ def test_server_installed_from_the_guide_survives_database_loss(tmp_path: Path) 
         version = prepare(sandbox)
         for title in ("Install", "Settings", "Database", "Start"):
             run_section(sandbox, title, version)
-        assert sandbox.run_script("systemd-analyze verify --man=no /etc/systemd/system/orderwright* 2>&1") == ""
+        units = "$(ls -d /etc/systemd/system/orderwright* | grep -v '[.]d$') orderwright@api.service"
+        assert sandbox.run_script(f"systemd-analyze verify --man=no {units} orderwright@metrics.service 2>&1") == ""
         assert sent_alerts(sandbox) == ["test"]
 
         submit(sandbox, range(20))
