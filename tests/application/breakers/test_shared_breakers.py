@@ -395,7 +395,7 @@ def test_service_without_breaker_is_never_limited(fleet: Fleet) -> None:
 
 
 def test_recovery_that_starts_during_a_backlog_count_is_not_cut_short(fleet: Fleet, monkeypatch) -> None:
-    breakers = fleet.process()
+    breakers = fleet.process(limits=Limits(release_floor=20))
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
     calls(breakers, 1)
