@@ -86,7 +86,7 @@ def test_look_role_sees_no_personal_data_and_no_actions(shop: PostgresShop, data
     page = viewer.page("/order/o1")
     assert not [link for link in page.links if link.endswith("/o1")]
     assert viewer.get("/orders?reveal=1").status_code == 409
-    assert "requires the `operate` role" in viewer.follow(viewer.post("/search", {"search": "ada@example.com"}))
+    assert "requires the operate role" in viewer.follow(viewer.post("/search", {"search": "ada@example.com"}))
     assert viewer.get("/order/o1?reveal=1").status_code == 409
     for text in (viewer.get("/order/o1").text, operator.get("/order/o1").text):
         assert "Oslo" not in text
