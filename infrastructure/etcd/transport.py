@@ -251,7 +251,9 @@ def _response_error(document: Json, status: int) -> Exception:
     if code == UNAUTHENTICATED or any(fragment in reason for fragment in STALE_TOKEN):
         return _StaleToken()
     if code == DENIED:
-        return PermissionDenied(f"etcd rejected etcd_user: {reason}; check that user's password and permissions")
+        return PermissionDenied(
+            f"etcd rejected the user in the `etcd_user` setting: {reason}; check that user's password and permissions"
+        )
     if any(fragment in reason for fragment in AUTH_ERRORS):
         return Misconfigured(
             f"etcd rejected the user in the `etcd_user` setting: {reason}; check that user's password and permissions"

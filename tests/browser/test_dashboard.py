@@ -115,7 +115,7 @@ def test_look_role_sees_orders_without_personal_data_or_actions(
     assert "Users" not in user.text()
     user.click_link("Orders")
     user.click_link("SEEN")
-    user.wait_for_text("Viewing personal data requires the `operate` role.")
+    user.wait_for_text("Viewing personal data requires the operate role.")
     assert "Hold" not in user.text()
     user.click_button("Sign out")
     assert "SEEN" not in user.wait_for_text("Password")
