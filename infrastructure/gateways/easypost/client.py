@@ -43,15 +43,17 @@ class Client:
         self._mode = {"EZTK": "test", "EZAK": "live"}.get(api_key[:4], "")
         self._origin = urlsplit(base_url)[:2]
         self._timeout_s = timeout_s
-        headers = {"authorization": "Basic " + b64encode(f"{api_key}:".encode()).decode()}
+        credentials = b64encode(f"{api_key}:".encode())
+        self._secrets = (credentials, api_key.encode())
+        headers = {"authorization": f"Basic {credentials.decode()}"}
         self._pool = ConnectionPool(base_url, threads=connections, deadline_s=timeout_s, headers=headers)
 
     def get(self, path: str, model: type[M]) -> M:
-        return parse(self._pool.get(f"/v2{path}"), model)
+        return parse(self._pool.get(f"/v2{path}"), model, self._secrets)
 
     def post(self, path: str, body: object, model: type[M]) -> M:
         # The pool always sends an idempotency key, but EasyPost does not support them.
-        return parse(self._pool.post(f"/v2{path}", key=uuid4().hex, body=orjson.dumps(body)), model)
+        return parse(self._pool.post(f"/v2{path}", key=uuid4().hex, body=orjson.dumps(body)), model, self._secrets)
 
     def download(self, url: str) -> LabelDocument:
         """Fetch a label file. The file host does not receive the API key, and errors omit the unprotected URL."""
@@ -78,7 +80,7 @@ class Client:
         self._pool.close()
 
 
-def parse(response: HttpResponse, model: type[M]) -> M:
+def parse(response: HttpResponse, model: type[M], secrets: tuple[bytes, ...] = ()) -> M:
     """Return the body of a successful response. Only a well-formed 4xx error counts as a rejection."""
     status = response.status
     if status == 429:
@@ -89,7 +91,10 @@ def parse(response: HttpResponse, model: type[M]) -> M:
     try:
         if status in {200, 201}:
             return model.model_validate_json(response.body)
-        error = ErrorBody.model_validate_json(response.body).error
+        body = bytes(response.body)
+        for secret in secrets:  # an error may quote the request's headers
+            body = body.replace(secret, b"[redacted]")
+        error = ErrorBody.model_validate_json(body).error
     except ValidationError:
         raise OutcomeUnknown(f"EasyPost returned status {status} with an invalid body") from None
     if status not in {400, 404, 409, 422} or error.code.endswith(_UNDECIDED):
