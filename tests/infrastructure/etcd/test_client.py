@@ -126,7 +126,7 @@ def client_of(*ports: int, deadline_s: float = 0.5) -> Etcd:
             403,
             b'{"code":7,"message":"etcdserver: permission denied"}',
             Misconfigured,
-            "etcd_user: etcdserver: permission",
+            "`etcd_user` setting: etcdserver: permission denied",
         ),
         (
             400,
