@@ -18,7 +18,7 @@ from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.domain.errors import PermissionDenied
 
 if TYPE_CHECKING:
-    from orderwright.application.printing.printer import Printer
+    from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,7 +39,7 @@ class Backend:
     handler: Callable[[], CommandHandler]
     dead_letters: Callable[[], DeadLetterManager]
     labels: Callable[[], LabelDocuments]
-    printer: Callable[[], "Printer"]
+    print_batches: Callable[[], "PrintBatchBuilder"]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
 

@@ -18,7 +18,7 @@ def print_labels(
 ) -> PrintBatch:
     """Get one file with the shipping labels of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
     selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
-    return context.backend.printer().labels(selection, actor=context.actor)
+    return context.backend.print_batches().labels(selection, actor=context.actor)
 
 
 def print_slips(
@@ -31,4 +31,4 @@ def print_slips(
 ) -> PrintBatch:
     """Get one HTML file with the packing slips of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
     selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
-    return context.backend.printer().slips(selection, actor=context.actor)
+    return context.backend.print_batches().slips(selection, actor=context.actor)

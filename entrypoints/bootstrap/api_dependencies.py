@@ -15,7 +15,7 @@ from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempot
 from orderwright.infrastructure.postgres.web_users import WebUsers
 
 if TYPE_CHECKING:
-    from orderwright.application.printing.printer import Printer
+    from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
 
 __all__ = ["ApiTokens", "api_backend", "api_tokens"]
 
@@ -38,10 +38,10 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
     def log_data_access(actor: str, subjects: Sequence[str]) -> None:
         WebUsers(database()).log_data_access(actor, subjects)
 
-    def printer() -> "Printer":
-        from orderwright.application.printing.printer import Printer
+    def print_batches() -> "PrintBatchBuilder":
+        from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
 
-        return Printer(runtime.queries.pick_list, storage.label_documents(), log_data_access)
+        return PrintBatchBuilder(runtime.queries.pick_list, storage.label_documents(), log_data_access)
 
     return Backend(
         store=storage.store(),
@@ -57,7 +57,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         labels=_once(lock, storage.label_documents),
         idempotency_keys=lambda: PostgresIdempotencyKeys(database()),
         log_data_access=log_data_access,
-        printer=_once(lock, printer),
+        print_batches=_once(lock, print_batches),
     )
 
 

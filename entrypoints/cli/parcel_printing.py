@@ -76,8 +76,8 @@ def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse
         orders, parcels = [], [f"{orders[0]}/{number}" for number in parcels]
     selection = Selection(orders=orders, parcels=parcels, pick_list=not (orders or parcels), warehouse=warehouse)
     with cli.runtime() as runtime:
-        printer = api_backend(runtime).printer()
-        return (printer.labels if kind == "labels" else printer.slips)(selection, actor=current_actor())
+        print_batches = api_backend(runtime).print_batches()
+        return (print_batches.labels if kind == "labels" else print_batches.slips)(selection, actor=current_actor())
 
 
 def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:

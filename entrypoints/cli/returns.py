@@ -155,7 +155,7 @@ def save_label(
     from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
 
     with cli.runtime() as runtime:
-        file = api_backend(runtime).printer().return_label(checked_id(order_id), number, actor=current_actor())
+        file = api_backend(runtime).print_batches().return_label(checked_id(order_id), number, actor=current_actor())
     write_document(cli, file.content(), file.media_type, path, default_name="return-label")
 
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from orderwright.application.printing.printer import Printer
+from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
 from orderwright.application.queries.pipeline_overview import SHORT_TTL_S
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.process.order_problems import Kind
@@ -51,9 +51,11 @@ class DashboardServices:
         return self.runtime.live_settings.editor()
 
     @cached_property
-    def printer(self) -> Printer:
+    def print_batches(self) -> PrintBatchBuilder:
         """Builds files of labels and packing slips."""
-        return Printer(self.runtime.queries.pick_list, self.runtime.queries.label_documents, self.users.log_data_access)
+        return PrintBatchBuilder(
+            self.runtime.queries.pick_list, self.runtime.queries.label_documents, self.users.log_data_access
+        )
 
     @cached_property
     def tracking_url(self) -> Callable[[str, str], str]:

@@ -22,14 +22,14 @@ def single(kind: str, context: RequestContext, number: int, order_id: str) -> Vi
 
 def return_label(context: RequestContext, number: int, order_id: str) -> Response:
     """Serve the label of a return."""
-    file = context.services.printer.return_label(order_id, number, actor=context.user.actor)
+    file = context.services.print_batches.return_label(order_id, number, actor=context.user.actor)
     return _file_response("return-label", file.content(), file.media_type)
 
 
 def _print(kind: str, context: RequestContext, selection: Selection) -> ViewResult:
     """Serve the file. If parcels would be missing from it, list them and offer to print the others."""
-    printer = context.services.printer
-    build = printer.labels if kind == "labels" else printer.slips
+    print_batches = context.services.print_batches
+    build = print_batches.labels if kind == "labels" else print_batches.slips
     result = build(selection, actor=context.user.actor, all_or_nothing=True)
     if result.content:
         return _file_response(kind, result.content, result.media_type)

@@ -35,7 +35,7 @@ class _Parcel(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Printer:
+class PrintBatchBuilder:
     """Builds printable files for all entry points. The caller checks that `actor` may read personal data.
 
     With `all_or_nothing`, a batch with skipped parcels has no content, so that the user can review them first.
