@@ -100,7 +100,10 @@ class KeyTable(Protocol):
         ...
 
     def add(self, rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
-        """Insert the rows and return them by lookup hash. If a row already exists, return the stored one."""
+        """Insert the rows and return them by lookup hash. If a row already exists, return the stored one.
+
+        A new row has at most one email hash.
+        """
         ...
 
     def read(self, owners: Sequence[str]) -> Mapping[str, KeyRow]:

@@ -6,6 +6,7 @@ process caches keys for at most a minute, so a key that is deleted for a GDPR er
 
 import os
 import uuid
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 from time import monotonic
@@ -45,13 +46,14 @@ class EnvelopeKeyStore:
 
     def get_or_create_keys(self, people: Sequence[CustomerIdentity]) -> list[PersonKey]:
         """Return each customer's key, in order. Create and commit any that are missing."""
-        identities = {self.lookup(identity): identity for identity in people}
+        lookups = [self.lookup(identity) for identity in people]
+        identities = dict(zip(lookups, people, strict=True))
         rows = self._table.find(list(identities))
         missing = [self._new_row(lookup, identity) for lookup, identity in identities.items() if lookup not in rows]
         if missing:
             rows = {**rows, **self._table.add(missing)}
-        self._index_emails(identities, rows)
-        return [self._unwrap(rows[self.lookup(identity)]) for identity in people]
+        self._index_emails((identity, rows[lookup]) for identity, lookup in zip(people, lookups, strict=True))
+        return [self._unwrap(rows[lookup]) for lookup in lookups]
 
     def lookup(self, identity: CustomerIdentity) -> bytes:
         """Return the keyed hash that identifies a customer's key row."""
@@ -111,25 +113,24 @@ class EnvelopeKeyStore:
         """Return the key owners associated with an email address."""
         return self._table.by_email(self._hash(_email_lookup_text(email)))
 
-    def _index_emails(self, identities: Mapping[bytes, CustomerIdentity], rows: Mapping[bytes, KeyRow]) -> None:
-        emails = {
-            rows[lookup].owner: self._hash(_email_lookup_text(identity.email))
-            for lookup, identity in identities.items()
-            if identity.email
-        }
-        new = {
-            row.owner: emails[row.owner]
-            for row in rows.values()
-            if emails.get(row.owner, b"") not in {b"", *row.emails}
-        }
-        if new:
+    def _index_emails(self, people: Iterable[tuple[CustomerIdentity, KeyRow]]) -> None:
+        """Store the email hashes that the rows lack. A customer may use several addresses in one batch."""
+        missing = defaultdict[str, set[bytes]](set)
+        for identity, row in people:
+            missing[row.owner].update(email for email in self._email_hashes(identity) if email not in row.emails)
+        while new := {owner: emails.pop() for owner, emails in missing.items() if emails}:
             self._table.add_emails(new)
+
+    def _email_hashes(self, identity: CustomerIdentity) -> tuple[bytes, ...]:
+        return (self._hash(_email_lookup_text(identity.email)),) if identity.email else ()
 
     def _new_row(self, lookup: bytes, identity: CustomerIdentity) -> KeyRow:
         owner, key = uuid.uuid4().hex, os.urandom(32)
         name = PersonKey(owner, key).encrypt(identity.customer_id).text if identity.customer_id else ""
-        wrapped = self.masters.wrap(key, owner)
-        return KeyRow(owner=owner, lookup=lookup, wrapped=wrapped, master=self.masters.current, name=name)
+        wrapped, emails = self.masters.wrap(key, owner), self._email_hashes(identity)
+        return KeyRow(
+            owner=owner, lookup=lookup, wrapped=wrapped, master=self.masters.current, name=name, emails=emails
+        )
 
     def _name(self, row: KeyRow) -> str:
         key = self._key(row)

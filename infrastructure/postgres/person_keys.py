@@ -41,8 +41,10 @@ class PostgresPersonKeys:
             "wrapped": [row.wrapped for row in rows],
             "masters": [row.master for row in rows],
             "names": [row.name for row in rows],
+            "emails": [row.emails[0] if row.emails else None for row in rows],
         }
-        self._execute("add", columns)
+        if self._execute("add", columns) == len(rows):
+            return {row.lookup: row for row in rows}
         return self.find(columns["lookups"])
 
     def read(self, owners: Sequence[str]) -> Mapping[str, KeyRow]:

@@ -4,10 +4,10 @@
 SELECT owner, lookup, wrapped, master, emails, name FROM person_keys WHERE lookup = ANY (%(lookups)b::bytea[])
 
 -- name: add
-INSERT INTO person_keys (owner, lookup, wrapped, master, name)
-SELECT n.owner, n.lookup, n.wrapped, n.master, n.name
-FROM unnest(%(owners)b::text[], %(lookups)b::bytea[], %(wrapped)b::bytea[], %(masters)b::text[], %(names)b::text[])
-    AS n(owner, lookup, wrapped, master, name)
+INSERT INTO person_keys (owner, lookup, wrapped, master, name, emails)
+SELECT n.owner, n.lookup, n.wrapped, n.master, n.name, array_remove(ARRAY[n.email], NULL)
+FROM unnest(%(owners)b::text[], %(lookups)b::bytea[], %(wrapped)b::bytea[], %(masters)b::text[], %(names)b::text[],
+    %(emails)b::bytea[]) AS n(owner, lookup, wrapped, master, name, email)
 ORDER BY n.lookup -- a fixed order prevents deadlocks
 ON CONFLICT DO NOTHING -- also on `owner`: several processes may create the installation's key concurrently
 
