@@ -128,7 +128,7 @@ def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:
 
     The total is rounded down to an increment that the gateway accepts. A later capture collects the difference.
     """
-    return placed.round_down(max(0, gross_value(placed, units) - placed.settled_elsewhere()))
+    return placed.round_down(max(0, gross_value(placed, units) - placed.settled_elsewhere())) if units else 0
 
 
 def gross_value(placed: OrderPlaced, units: Counter[int]) -> int:

@@ -15,7 +15,7 @@ from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
-from orderwright.domain.process.payment_balance import balance
+from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
 from orderwright.domain.process.steps.context import require_placed
@@ -233,6 +233,8 @@ def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
 
 
 def _shortfall(view: OrderView) -> Iterator[Item]:
+    if not unexplained_external_refunds(view, require_placed(view).total.currency):
+        return
     money = balance(view)
     if money.shortfall:
         amount, key = _money(view, money.shortfall), f"shortfall-{money.shortfall}"
