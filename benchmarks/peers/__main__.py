@@ -1,8 +1,8 @@
 """Compare Orderwright's throughput and CPU time with a Celery chain on RabbitMQ and with a DBOS workflow.
 
-One client submits the same orders to each running system, one at a time. Timing runs from the first stored order to the
-last closed order. Each system has two workers and the same PostgreSQL settings. Orderwright runs with default settings
-and calls the HTTP simulator; `job.py` lists the work that the other systems skip.
+Client threads submit the same orders to each running system, one order per call. Timing runs from the first stored
+order to the last closed order. Each system has two workers and the same PostgreSQL settings. Orderwright runs with
+default settings and calls the HTTP simulator; `job.py` lists the work that the other systems skip.
 """
 
 import argparse
@@ -26,7 +26,7 @@ from benchmarks.deployed import CLOSED_ORDERS, Deployment, deploy
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from benchmarks.peers.environment import PACKAGES, ROOT, peer_python
-from benchmarks.peers.job import SCHEMA, SKUS, make_order
+from benchmarks.peers.job import SCHEMA, SKUS, make_order, submit_all
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright import OrderProducer
 from tests.faults.rabbitmq import pid_of
@@ -73,13 +73,15 @@ PEERS = (
 )
 
 
-def measure_orderwright(orders: int, latency_ms: int) -> Result:
+def measure_orderwright(orders: int, clients: int, latency_ms: int) -> Result:
     with deploy(Deployment(orders=orders, latency_ms=latency_ms)) as pipeline:
         stock = pipeline.simulator.folder / "peer-stock.csv"
         stock.write_text("warehouse,sku,quantity\n" + "".join(f"MAIN,SKU{n},1000000\n" for n in range(SKUS)))
         pipeline.cli("stock", "receive", "--file", str(stock), "--delivery", "peers")
         with OrderProducer.connect(_url(pipeline.dsn, str(conninfo_to_dict(pipeline.dsn)["dbname"]))) as producer:
-            result = pipeline.process_orders(lambda: [producer.submit(_submission(n)) for n in range(orders)])
+            result = pipeline.process_orders(
+                lambda: submit_all(lambda number: producer.submit(_submission(number)), orders, clients)
+            )
     return Result(per_s=result.orders_per_s, cpu_ms=sum(result.cpu_ms.values()) - result.cpu_ms["simulator"])
 
 
@@ -94,7 +96,7 @@ def _submission(number: int) -> dict[str, object]:
     }
 
 
-def measure_peer(peer: Peer, orders: int, latency_ms: int, node: RabbitNode) -> Result:
+def measure_peer(peer: Peer, orders: int, clients: int, latency_ms: int, node: RabbitNode) -> Result:
     """Run a peer once on a fresh database."""
     with ExitStack() as stack:
         dsn, concurrency = _database(stack.enter_context(fresh_database())), peer.concurrency[latency_ms]
@@ -112,7 +114,7 @@ def measure_peer(peer: Peer, orders: int, latency_ms: int, node: RabbitNode) -> 
         workers = [start(peer.work.format(concurrency=concurrency)) for _ in range(WORKERS)]
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
         pids = [*workers, postmaster_of(dsn), *([pid_of(node)] if peer.send == CELERY else [])]
-        start(f"{peer.send} {orders}")
+        start(f"{peer.send} {orders} {clients}")
         meter = CpuMeter({"all": pids})
         seconds = _wait_until_closed(monitor, orders)
         return Result(per_s=orders / seconds, cpu_ms=meter.used()["all"] / orders * 1000)
@@ -166,13 +168,13 @@ def _show(name: str, runs: Sequence[Result], ours: Sequence[Result]) -> None:
     print(f"{name:24}{rate:>10.0f}{ratio:>14.1f}{cost:>20.1f}", flush=True)
 
 
-def _compare(rounds: int, orders: int, latency_ms: int, node: RabbitNode) -> None:
+def _compare(rounds: int, orders: int, clients: int, latency_ms: int, node: RabbitNode) -> None:
     peers = [peer for peer in PEERS if latency_ms in peer.concurrency]
     results: dict[str, list[Result]] = {ORDERWRIGHT: []} | {peer.name: [] for peer in peers}
     for _ in range(rounds):
-        results[ORDERWRIGHT].append(measure_orderwright(orders, latency_ms))
+        results[ORDERWRIGHT].append(measure_orderwright(orders, clients, latency_ms))
         for peer in peers:
-            results[peer.name].append(measure_peer(peer, orders, latency_ms, node))
+            results[peer.name].append(measure_peer(peer, orders, clients, latency_ms, node))
     print(f"\n{f'latency {latency_ms} ms':24}{'orders/s':>10}{'our speedup':>14}{'CPU ms per order':>20}")
     for name, runs in results.items():
         _show(name, runs, results[ORDERWRIGHT])
@@ -183,6 +185,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.peers", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--orders", type=int, default=1000)
+    parser.add_argument("--clients", type=int, default=8, help="threads that submit orders")
     options = parser.parse_args()
     script = find_server_script()
     if script is None:
@@ -195,7 +198,7 @@ def main() -> None:
         node.start()
         try:
             for latency_ms in LATENCIES_MS:
-                _compare(options.rounds, options.orders, latency_ms, node)
+                _compare(options.rounds, options.orders, options.clients, latency_ms, node)
         finally:
             node.stop()
 

@@ -9,6 +9,7 @@ fencing, validation, encryption or projection. A service call is a sleep, so it 
 import json
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from typing import Any
 
@@ -54,6 +55,12 @@ Event = tuple[str, int, str, dict[str, Any]]
 Statement = tuple[str, dict[str, Any]]
 ADDRESS = {"name": "Ada Example", "street": "Main Street 1", "city": "Berlin", "country": "DE", "postal_code": "10115"}
 PRICE = {"amount": 5480, "currency": "EUR"}
+
+
+def submit_all(submit: Callable[[int], object], orders: int, clients: int) -> None:
+    """Submit the orders from `clients` threads. Each thread waits for one submission before it starts the next."""
+    with ThreadPoolExecutor(clients) as threads:
+        list(threads.map(submit, range(orders)))
 
 
 def make_order(number: int) -> Order:

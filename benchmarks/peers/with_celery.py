@@ -12,7 +12,7 @@ from functools import cache
 from celery import Celery, Task, chain, signals
 from psycopg_pool import ConnectionPool
 
-from benchmarks.peers.job import STEPS, Job, Statement, make_order
+from benchmarks.peers.job import STEPS, Job, Statement, make_order, submit_all
 
 job = Job(int(os.environ["LATENCY_MS"]))
 app = Celery("peers", broker=os.environ["BROKER_URL"])
@@ -56,15 +56,13 @@ def print_ready(**_: object) -> None:
     sys.stdout.flush()
 
 
-def main() -> None:
-    """Send the orders."""
-    with app.producer_pool.acquire(block=True) as producer:
-        print_ready()
-        for order in range(int(sys.argv[1])):
-            store(job.place(make_order(order)))
-            chain(*(task.si(order) for task in TASKS)).apply_async(producer=producer)
-    pool().close()
+def submit(order: int) -> None:
+    store(job.place(make_order(order)))
+    chain(*(task.si(order) for task in TASKS)).apply_async()
 
 
 if __name__ == "__main__":
-    main()
+    pool().wait()
+    print_ready()
+    submit_all(submit, int(sys.argv[1]), int(sys.argv[2]))
+    pool().close()

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dbos import DBOS, DBOSClient, SQLAlchemyDatasource
 from psycopg_pool import ConnectionPool
 
-from benchmarks.peers.job import DATABASE_ONLY_STEPS, STEPS, Job, Order, Statement, make_order
+from benchmarks.peers.job import DATABASE_ONLY_STEPS, STEPS, Job, Order, Statement, make_order, submit_all
 
 CONCURRENCY = int(os.environ["CONCURRENCY"])
 CONNECTIONS = 16
@@ -89,12 +89,15 @@ def work() -> None:
     DBOS.destroy()
 
 
-def send(workflow: str, count: int) -> None:
-    client = DBOSClient(system_database_url=os.environ["SYSTEM_URL"])
-    print_ready()
-    for number in range(count):
+def send(workflow: str, orders: int, clients: int) -> None:
+    client = DBOSClient(system_database_url=os.environ["SYSTEM_URL"], system_database_pool_size=clients)
+
+    def submit(number: int) -> None:
         store(job.place(make_order(number)))
         client.enqueue({"queue_name": QUEUE, "workflow_name": workflow, "app_version": "1"}, number)
+
+    print_ready()
+    submit_all(submit, orders, clients)
     client.destroy()
 
 
@@ -102,5 +105,5 @@ if __name__ == "__main__":
     if sys.argv[1] == "work":
         work()
     else:
-        send(sys.argv[1], int(sys.argv[2]))
+        send(sys.argv[1], int(sys.argv[2]), int(sys.argv[3]))
     pool.close()
