@@ -22,6 +22,7 @@ PROCESS_FIXTURES = {
 SLOW_FIXTURES = {"make_postgres", *CLUSTER_FIXTURES}
 SLOW_MARKERS = {"rabbitmq", "e2e", "night"}
 INTEGRATION_PATHS = (
+    "tests/architecture/test_security_rules.py",
     "tests/checker/",
     "tests/deploy/",
     "tests/docs/",
@@ -33,7 +34,7 @@ INTEGRATION_PATHS = (
     "tests/infrastructure/postgres/",
     "tests/memory/test_state_machine.py",
     "tests/payments/",
-    "tests/scale/",
+    "tests/postgres_operations/",
     "tests/servers/",
     "tests/simulation/",
     "tests/workers/intake/",

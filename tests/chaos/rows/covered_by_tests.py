@@ -66,8 +66,9 @@ covered_by_tests(
 covered_by_tests(
     "F37",
     "failover to a replica that misses the last commits",
-    "tests/scale/test_lossy_failover.py::test_asynchronous_failover_reports_lost_orders_and_never_captures_twice",
-    "tests/scale/test_lossy_failover.py::test_synchronous_failover_loses_no_acknowledged_order",
+    "tests/postgres_operations/test_lossy_failover.py::"
+    "test_asynchronous_failover_reports_lost_orders_and_never_captures_twice",
+    "tests/postgres_operations/test_lossy_failover.py::test_synchronous_failover_loses_no_acknowledged_order",
     level="R",
 )
 covered_by_tests(
@@ -84,7 +85,7 @@ covered_by_tests(
 covered_by_tests(
     "F38",
     "a backup older than the broker's content",
-    "tests/scale/test_backup.py::test_backup_under_load_is_consistent_and_resumes_after_restore",
+    "tests/postgres_operations/test_backup.py::test_backup_under_load_is_consistent_and_resumes_after_restore",
     level="R",
 )
 covered_by_tests(
