@@ -8,8 +8,10 @@ State = Literal["ok", "warn", "fail"]
 _TITLES = {
     "append-only": "append-only events",
     "audit": "missing jobs",
+    "breakers": "circuit breakers",
     "dead messages": "unreadable messages",
     "discarded letters": "discarded dead letters",
+    "etcd epochs": "etcd fencing tokens",
     "event rights": "event privileges",
     "held money": "open authorizations",
     "hints": "incoming webhooks",
@@ -23,6 +25,7 @@ _TITLES = {
     "provider events": "payment provider events",
     "sent anyway": "shipped after cancellation",
     "sent, not paid": "shipped, not paid",
+    "shortfalls": "payment shortfalls",
     "streams": "event streams",
     "work": "jobs",
     "work list": "job queue",

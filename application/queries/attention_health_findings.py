@@ -1,4 +1,4 @@
-"""Report problems that need an operator's attention, such as payment disputes, as health check results."""
+"""Convert the needs-attention list (payment disputes, holds and so on) into `orderwright doctor` check results."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -7,70 +7,73 @@ from orderwright.application.doctor.findings import Finding, State
 from orderwright.application.queries.attention import AttentionItem, AttentionQuery
 from orderwright.domain.process.order_problems import Kind
 
-MAX_LISTED = 5
+MAX_PROBLEMS_LISTED = 5
 
 
-class KindCheck(NamedTuple):
-    """The health check for one kind of problem.
+class HealthCheck(NamedTuple):
+    """The `doctor` check for one kind of problem.
 
-    `name` must not change. The check reports `state` if there are problems, and otherwise `all_clear`, if that is set.
+    `check_id` appears in JSON output and stored alerts, so it must not change. Users see `check_title(check_id)`.
+    If problems exist, the check reports them with `severity`. Otherwise it reports `ok_message`, if that is set.
     """
 
-    name: str
-    state: State = "warn"
-    all_clear: str = ""
+    check_id: str
+    severity: State = "warn"
+    ok_message: str = ""
 
 
-CHECKS: Mapping[Kind, KindCheck] = {
-    Kind.BREAKER: KindCheck("breakers", all_clear="all circuit breakers are closed"),
-    Kind.DEAD_LETTER: KindCheck("dead letters", all_clear="0"),
-    Kind.DISCARDED: KindCheck("discarded letters"),
-    Kind.UNPAID: KindCheck("sent, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
-    Kind.SHIPPED_AFTER_CANCEL: KindCheck("sent anyway", "fail"),
-    Kind.MONEY_OWED: KindCheck("money owed"),
-    Kind.SHORTFALL: KindCheck("shortfalls"),
-    Kind.DISPUTE: KindCheck("disputes"),
-    Kind.UNDELIVERED: KindCheck("undelivered parcels"),
-    Kind.VOIDED_LABEL: KindCheck("voided labels"),
-    Kind.SHOP_CHANGE: KindCheck("shop changes"),
-    Kind.RETURN: KindCheck("returns"),
-    Kind.RETURN_LABEL: KindCheck("return labels"),
-    Kind.HOLD: KindCheck("holds"),
-    Kind.FAILED_EMAIL: KindCheck("failed email"),
+CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
+    Kind.BREAKER: HealthCheck("breakers", ok_message="all circuit breakers are closed"),
+    Kind.DEAD_LETTER: HealthCheck("dead letters", ok_message="0"),
+    Kind.DISCARDED: HealthCheck("discarded letters"),
+    Kind.UNPAID: HealthCheck("sent, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
+    Kind.SHIPPED_AFTER_CANCEL: HealthCheck("sent anyway", "fail"),
+    Kind.MONEY_OWED: HealthCheck("money owed"),
+    Kind.SHORTFALL: HealthCheck("shortfalls"),
+    Kind.DISPUTE: HealthCheck("disputes"),
+    Kind.UNDELIVERED: HealthCheck("undelivered parcels"),
+    Kind.VOIDED_LABEL: HealthCheck("voided labels"),
+    Kind.SHOP_CHANGE: HealthCheck("shop changes"),
+    Kind.RETURN: HealthCheck("returns"),
+    Kind.RETURN_LABEL: HealthCheck("return labels"),
+    Kind.HOLD: HealthCheck("holds"),
+    Kind.FAILED_EMAIL: HealthCheck("failed email"),
 }
 
 
-def examine(query: AttentionQuery) -> Iterator[Finding]:
+def run_checks(query: AttentionQuery) -> Iterator[Finding]:
     """Yield findings that list the newest problems of each kind and say how to fix the first one.
 
     Stalled orders are left out, because `doctor.stalled_allocation` already reports them.
     """
     counts = query.counts()
-    for kind, check in CHECKS.items():
-        items = query.page(kind, limit=MAX_LISTED).items if kind in counts else []
+    for kind, check in CHECKS_BY_KIND.items():
+        items = query.page(kind, limit=MAX_PROBLEMS_LISTED).items if kind in counts else []
         if not items:
-            if check.all_clear:
-                yield Finding(check=check.name, state="ok", why=check.all_clear)
+            if check.ok_message:
+                yield Finding(check=check.check_id, state="ok", why=check.ok_message)
         elif kind is Kind.BREAKER:
             for item in items:
-                why = item.problem.removeprefix(f"The {item.key} breaker is ")
+                reason = item.problem.removeprefix(f"The {item.key} breaker is ")
                 fix = f"{item.action} Run: {item.command}" if item.command else item.action
-                yield Finding(check=f"breaker {item.key}", state=check.state, why=why, fix=fix)
+                yield Finding(check=f"breaker {item.key}", state=check.severity, why=reason, fix=fix)
         elif kind is Kind.DEAD_LETTER:
             yield Finding(
-                check=check.name,
-                state=check.state,
+                check=check.check_id,
+                state=check.severity,
                 why=str(counts[kind]),
                 fix="review the dead letters with `orderwright dlq list`",
             )
         else:
             fix = f"{items[0].action} {items[0].command}"
-            yield Finding(check=check.name, state=check.state, why=_summary(kind, items, counts[kind]), fix=fix)
+            yield Finding(
+                check=check.check_id, state=check.severity, why=_describe_problems(kind, items, counts[kind]), fix=fix
+            )
 
 
-def _summary(kind: Kind, items: Sequence[AttentionItem], count: int) -> str:
-    more = count - MAX_LISTED
-    if kind is Kind.UNPAID:  # released format: order IDs only
-        return ", ".join(str(item.order_id) for item in items) + (" and more" if more > 0 else "")
+def _describe_problems(kind: Kind, items: Sequence[AttentionItem], count: int) -> str:
+    omitted = count - MAX_PROBLEMS_LISTED
+    if kind is Kind.UNPAID:  # scripts may parse this text, which has always listed only order IDs
+        return ", ".join(str(item.order_id) for item in items) + (" and more" if omitted > 0 else "")
     listed = "; ".join(f"{item.order_id}: {item.problem}" for item in items)
-    return f"{listed}; {more} more in orderwright attention list --kind {kind}" if more > 0 else listed
+    return f"{listed}; {omitted} more in orderwright attention list --kind {kind}" if omitted > 0 else listed

@@ -268,7 +268,7 @@ class Settings(BaseModel):
         (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
     )
     mail_templates: Path | None = Field(None, description="directory of custom email templates")
-    alert_mail: str = Field("", description="staff recipients of alert emails from `orderwright alerts`")
+    alert_mail: str = Field("", description="recipient of the alert emails from `orderwright alerts`")
     alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
         7, description="hour (UTC) at which the daily summary is sent to alert_mail"
     )

@@ -40,8 +40,8 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         if code := self.unsent_reason():
-            return f"{_format_job(self)}: email not sent ({code})"
-        return f"{_format_job(self)} done"
+            return f"customer email not sent ({code})"
+        return "customer email processed" if self.step is Step.NOTIFY else f"{_format_job(self)} done"
 
 
 class StepFailed(TimelineEvent, frozen=True, kw_only=True):

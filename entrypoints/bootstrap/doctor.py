@@ -71,7 +71,7 @@ def health_checks(
             silence_s=settings.parcel_overdue_after_s,
             verify_all=verify_all,
         ),
-        attention=lambda: attention_health_findings.examine(runtime.queries.attention),
+        attention=lambda: attention_health_findings.run_checks(runtime.queries.attention),
         audit=lambda: stuck_orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
         full_scan=lambda: full_scan.examine(
             storage.store(),

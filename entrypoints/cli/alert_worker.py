@@ -19,7 +19,7 @@ def alerts(
     ] = False,
     with_parent: WithParent = False,
 ) -> int:
-    """Email alerts and a daily summary to the addresses in the alert_mail setting.
+    """Send alerts and a daily summary to the email address in the alert_mail setting.
 
     With --once, exits with code 1 if anything needs attention.
     """

@@ -39,7 +39,8 @@ Partitions = Annotated[
     typer.Option(
         min=1,
         max=64,
-        help="number of partitions to split the work into; all processes that run this command share the partitions",
+        help="split the work into this many partitions, so that several processes can work in parallel; "
+        "the number is saved and applies to all processes of this type",
     ),
 ]
 WithParent = Annotated[bool, typer.Option("--with-parent", hidden=True, help="stop when standard input is closed")]

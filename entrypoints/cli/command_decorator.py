@@ -42,8 +42,8 @@ MinPosition = Annotated[
     int,
     typer.Option(
         "--min-position",
-        help="wait until the results include all events up to this event log position, such as the position "
-        "printed by `orderwright submit`",
+        help="wait until the results include all events up to this event log position; "
+        "`orderwright submit` prints the position if you use a read replica",
         min=0,
     ),
 ]
@@ -165,7 +165,9 @@ def command(
     """
 
     def register(function: CommandFunction) -> CommandFunction:
-        app.command(name, context_settings=context)(
+        # Typer keeps a docstring's line breaks, which makes the help ragged on a narrower terminal.
+        description = re.sub(r"(?<=\S)\n(?=\S)", " ", inspect.getdoc(function) or "")
+        app.command(name, help=description, context_settings=context)(
             _with_shared_options(function, OUTPUT if data else {}, {**(settings or {}), **SHARED_OPTIONS})
         )
         return function

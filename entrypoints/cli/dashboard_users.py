@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 app = group("users", "Manage dashboard users and their roles.")
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="username; recorded with every change that the user makes")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="the user's sign-in name")]
 ROLE_HELP = (
     "dashboard role: `look` can view everything except personal data; `operate` can also view personal data and"
     " make changes; "

@@ -43,9 +43,9 @@ def dev(
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
 
     Starts the workers, relay, projector, intake, dead-letter consumer and webhook sender, and restarts any that exit.
-    Outgoing webhooks may use loopback addresses. The simulator is skipped if gateway_url is set.
-    `orderwright alerts` also runs if alert_mail is set. With the `web` extra installed,
-    the dashboard and the HTTP API are served at the printed URL.
+    Also starts the service simulator unless gateway_url is set, and `orderwright alerts` if alert_mail is set.
+    Unlike in production, outgoing webhooks can be sent to localhost by default.
+    With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL.
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory

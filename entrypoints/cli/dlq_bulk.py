@@ -34,7 +34,9 @@ if TYPE_CHECKING:
 
 Selection = Annotated[
     list[str] | None,
-    typer.Argument(metavar="ID... | FILTER...", help=f"dead letter IDs; or {FILTER_HELP}", show_default=False),
+    typer.Argument(
+        metavar="ID... | FILTER...", help=f"dead letter IDs or, with --all-matching, {FILTER_HELP}", show_default=False
+    ),
 ]
 Reason = Annotated[
     str, typer.Option("--reason", help="an explanation, stored with the change (required)", show_default=False)

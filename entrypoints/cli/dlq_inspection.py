@@ -22,13 +22,31 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter
 
-app = group("dlq", "Inspect, retry and discard failed jobs and messages in the dead-letter queue.")
+app = group(
+    "dlq",
+    """Inspect, retry and discard failed jobs and messages in the dead-letter queue.
 
-FILTER_HELP = (
-    "filter terms, all of which must match: step=capture,void reason~timeout since=2h order=A-1 state=open|any "
-    "group=1f2e3d4c kind=message queue=ow_orders cause=OutcomeUnknown until=30m id=7; "
-    "= and != test equality, ~ and !~ test for a substring"
+    Select dead letters with these filters. A dead letter must match every filter that you pass.
+
+    \b
+    step=capture,void     the step that failed; a comma means "or"
+    order=A-1             the order ID
+    reason~timeout        the error message
+    cause=OutcomeUnknown  the error class
+    since=2h until=30m    when it failed, as an age or a date and time
+    state=open            open, retried, discarded, edited, concluded (resolved),
+                          obsolete (no longer needed) or any
+    kind=message          message, or run for a failed job
+    queue=ow_orders       the queue that the message came from
+    group=1f2e3d4c        a group ID from `dlq groups`
+    id=7                  a dead letter ID
+
+    Use `!=` to exclude a value, except with since and until.
+    With order, reason, cause and queue, `~` means "contains" and `!~` means "does not contain".
+    """,
 )
+
+FILTER_HELP = "filters such as `step=capture since=2h`; `orderwright dlq --help` lists all filters"
 FilterTerms = Annotated[list[str] | None, typer.Argument(metavar="[FILTER]...", help=FILTER_HELP, show_default=False)]
 DeadLetterId = Annotated[int, typer.Argument(metavar="ID", help="dead letter ID, as shown by `dlq list`", min=1)]
 

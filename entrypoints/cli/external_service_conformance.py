@@ -27,7 +27,7 @@ def check(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     name: Annotated[
         Name,
-        typer.Argument(help="type of service to test: payment, carrier, warehouse, mail or risk", show_default=False),
+        typer.Argument(help="type of service to test, such as payment", show_default=False),
     ],
     service: Annotated[
         str, typer.Argument(help="external service to test: URL or package.module:factory (default: from the settings)")

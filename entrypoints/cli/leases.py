@@ -12,7 +12,7 @@ COLUMNS = ["name", "state", "holder", "epoch", "since", "expires_at", "beacon"]
 
 @command(app, "list", data=True)
 def list_leases(cli: Cli) -> None:
-    """List all unreleased leases and their owners. Another process can acquire a lease marked `free` immediately."""
+    """List leases and their owners. A lease marked `free` was not released, but another process can take it over."""
     with cli.runtime() as runtime:
         leases = runtime.coordination.held()
     rows = [{**asdict(lease), "state": "held" if lease.held else "free"} for lease in leases]

@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 app = group("attention", "List, dismiss and settle order problems that need an operator.")
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
-ItemKey = Annotated[str, typer.Argument(metavar="ITEM", help="the problem's ID in `attention list`, such as parcel-1")]
+ItemKey = Annotated[
+    str, typer.Argument(metavar="ITEM", help="problem ID, shown after the order ID in `attention list`")
+]
 Reason = Annotated[str, typer.Option("--reason", "--note", help="an explanation, stored in the order's history")]
 COLUMNS = ["order_id", "item", "kind", "since", "amount", "currency", "problem", "action", "command"]
 

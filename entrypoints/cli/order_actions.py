@@ -78,7 +78,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Cancel an order's unshipped units, or some of them. Exits with code 3 if they have already shipped."""
+    """Cancel some or all of an order's units. Exits with code 3 if they have already shipped."""
     from orderwright.application.commands.orders import CancelOrder
 
     if (order_id is None) == (file is None):
@@ -276,7 +276,7 @@ def parcel(
 ) -> int:
     """Record a parcel as delivered, lost or returned.
 
-    To compensate the customer for a lost or returned parcel, then run `parcels reship` or `parcels refund`.
+    This does not compensate the customer. For that, run `parcels reship` or `parcels refund`.
     """
     from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 

@@ -33,9 +33,13 @@ OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 @command(app, "list", data=True)
 def list_orders(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
-    stage: Annotated[str | None, typer.Option(help="filter by order stage")] = None,
-    payment: Annotated[str | None, typer.Option(help="filter by payment status")] = None,
-    fulfillment: Annotated[str | None, typer.Option(help="filter by fulfillment status")] = None,
+    stage: Annotated[
+        str | None, typer.Option(help="filter by order stage, such as held, backordered or closed")
+    ] = None,
+    payment: Annotated[str | None, typer.Option(help="filter by payment status, such as authorized or unpaid")] = None,
+    fulfillment: Annotated[
+        str | None, typer.Option(help="filter by fulfillment status, such as unfulfilled or delivered")
+    ] = None,
     hold: Annotated[HoldReason | None, typer.Option(help="filter by hold reason")] = None,
     prefix: Annotated[str | None, typer.Option(help="filter by order ID prefix")] = None,
     *,

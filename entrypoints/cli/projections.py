@@ -92,7 +92,7 @@ def diff(
 
 @command(app, "switch", data=True)
 def switch(cli: Cli, name: Name) -> int:
-    """Update the tables that `replay --no-switch` rebuilt, and switch queries to them atomically.
+    """Apply new events to the tables that `replay --no-switch` rebuilt, and switch queries to them atomically.
 
     The old tables are kept for `projections rollback`.
     """
@@ -153,8 +153,8 @@ def partition(
 ) -> int:
     """Change the number of partitions into which projector processes divide their work, without downtime.
 
-    All partitions must first reach a common position (the barrier), so lagging projectors delay the change. The command
-    is safe to repeat. Requesting the current number cancels a pending change.
+    The change takes effect when all partitions have reached the same event log position. The command is safe to
+    repeat. To cancel a pending change, pass the current number of partitions.
     """
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()

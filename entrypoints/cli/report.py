@@ -38,7 +38,7 @@ def report(
 ) -> None:
     """Export payments, shipments, returns or stock for a range of days.
 
-    Both days are included and follow the time_zone setting. Amounts are in major units, such as 12.50.
+    The range includes its first and last day, in the configured time zone. Amounts are decimals, such as 12.50.
     """
     from orderwright.application.reports import REPORTS
     from orderwright.application.reports.period import Period

@@ -38,7 +38,7 @@ Version = Annotated[
     int,
     typer.Argument(
         metavar="VERSION",
-        help="settings version from `settings history`; version 0 means the settings before any runtime change",
+        help="settings version from `settings history`; version 0 means the startup settings",
         min=0,
     ),
 ]
@@ -168,7 +168,7 @@ def diff(
         int | None,
         typer.Argument(
             metavar="[V1]",
-            help="settings version to compare from; version 0 means the settings before any runtime change",
+            help="settings version to compare from; version 0 means the startup settings",
             min=0,
         ),
     ] = None,

@@ -38,7 +38,7 @@ def web(
     *,
     with_parent: WithParent = False,
 ) -> int:
-    """Serve any of the HTTP API, the admin dashboard, incoming webhooks and Prometheus metrics."""
+    """Run the web server for the HTTP API, the admin dashboard, incoming webhooks or Prometheus metrics."""
     require_web_extra()
     from orderwright.entrypoints.web.dashboard.auth import is_loopback
     from orderwright.entrypoints.web.server import Address

@@ -73,8 +73,10 @@ def _default(param: Parameter) -> str:
 
 
 def _description(param: Parameter, annotation: object) -> str:
-    choices = code_list(_choices(annotation))
-    return (param.help or "") + (f" (one of {choices})" if choices else "")
+    text, choices = param.help or "", _choices(annotation)
+    if ", ".join(map(str, choices)) in text or all(f"`{choice}`" in text for choice in choices):
+        return text  # there are no choices, or the help already lists them
+    return f"{text}. Values: {code_list(choices)}"
 
 
 def _choices(annotation: object) -> list[object]:

@@ -9,7 +9,7 @@ from orderwright.workers.alerts.throttling import Alert
 
 ALERTING_WARNINGS = frozenset(
     {
-        *(check.name for check in attention_health_findings.CHECKS.values()),
+        *(check.check_id for check in attention_health_findings.CHECKS_BY_KIND.values()),
         "dead messages",
         "late parcels",
         "oldest run",

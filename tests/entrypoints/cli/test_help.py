@@ -1,8 +1,10 @@
 """Every CLI command is registered and documented, and `--help` avoids slow imports."""
 
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from importlib.metadata import version
 from typing import Any
 
@@ -10,6 +12,8 @@ import pytest
 import typer.main
 from typer.testing import CliRunner
 
+from orderwright.application.dead_letters.filters import parse_filter
+from orderwright.entrypoints.cli import dlq_inspection
 from orderwright.entrypoints.cli.registry import app
 
 GROUPS = {
@@ -123,3 +127,8 @@ def test_an_unknown_command_is_a_usage_error() -> None:
 
 def test_completion_can_be_installed() -> None:
     assert "--install-completion" in CliRunner().invoke(app, ["--help"]).output
+
+
+def test_the_example_filters_in_the_dlq_help_are_valid() -> None:
+    examples = re.findall(r"\w+[=~]\S+", dlq_inspection.app.info.help)
+    assert len(parse_filter(" ".join(examples), now=datetime.now(UTC)).terms) == len(examples) > 0
