@@ -30,7 +30,7 @@ def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: st
 
 
 def test_every_projection_state_is_documented() -> None:
-    documented = set(re.findall(r"^\| (\w+) \|", PAGE.text, re.MULTILINE)) - {"state"}
+    documented = set(re.findall(r"^\| (\w+) \|", PAGE.text, re.MULTILINE)) - {"State"}
     assert documented == set(ProjectionStatus.__annotations__["state"].__args__)
 
 
