@@ -329,12 +329,14 @@ class TrackParcel(Struct, frozen=True, kw_only=True):
 class ParcelStatus(Struct, frozen=True, kw_only=True):
     """A parcel's tracking status. A label that the carrier has not scanned is "in_transit" unless it is "voided".
 
-    `poll_after` replaces the default polling interval.
+    `poll_after` replaces the default polling interval. `scanned` means that the carrier has received the parcel. For a
+    voidable label, the worker then records the parcel as shipped.
     """
 
     status: Literal["in_transit", "delivered", "lost", "returned", "voided"]
     at: datetime
     poll_after: timedelta | None = None
+    scanned: bool = False
 
 
 class NotifyCustomer(Struct, frozen=True, kw_only=True):

@@ -155,6 +155,8 @@ def _waiting(order: OrderState, jobs: Sequence[JobRow], now: datetime) -> Blocki
         action = "the warehouse to ship" if to_ship else "the customer to collect"
         numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
         return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.")
+    if order.outcome is not None:  # a closed order does not wait for the checks of its cancelled labels
+        jobs = [job for job in jobs if job.key.step is not Step.DELIVER]
     scheduled = sorted(
         (job for job in jobs if job.due_at > now), key=lambda job: (job.key.step is Step.EXPIRE, job.due_at)
     )

@@ -55,6 +55,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `is_numbered`: `tracking` is a real tracking number at `carrier`.
     - `label_error`: the carrier's code if it rejected the latest label request.
     - `voidable`, `voided`: the current label can be, or was, voided at the shipping provider.
+    - `voidable_labels`: every voidable label that was bought for the parcel, oldest first.
     - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
     """
 
@@ -72,6 +73,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     label_error: str = ""
     voidable: bool = False
     voided: bool = False
+    voidable_labels: tuple[LabelPurchased, ...] = ()
     picks: int = 0
     picking: bool = False
     picking_since: datetime | None = None
@@ -90,6 +92,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     delivered_at: datetime | None = None
     undelivered: Fate | None = None
     stood_down: bool = False
+    cancelled_at: datetime | None = None
     spare: str = ""
     label_refunds: int = 0
     label_refund: Literal["done", "refused"] | None = None
@@ -115,6 +118,10 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
                 return self.label_refunds
             case _:
                 assert_never(self.open)
+
+    def uses_label(self, label: LabelPurchased) -> bool:
+        """Return whether the parcel is still meant to ship with this label."""
+        return label.tracking == self.tracking and not self.stood_down and self.open != "refund_label"
 
     def useless_label(self) -> str:
         """Return the tracking number of an unused label that should be refunded, or an empty string."""
@@ -160,6 +167,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
                 is_numbered=followed,
                 tracking_url=event.tracking_url,
                 voidable=event.voidable,
+                voidable_labels=fulfillment.voidable_labels + ((event,) if event.voidable else ()),
                 label_error="",
             )
         case LabelFailed(code=code):
@@ -205,7 +213,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case Undelivered(fate=fate):
             return replace(fulfillment, undelivered=fate)
         case StoodDown():
-            return replace(fulfillment, stood_down=True, picking=False)
+            return replace(fulfillment, stood_down=True, cancelled_at=event.at, picking=False)
         case LabelRefundStarted(key=key, ordinal=ordinal, at=at):
             return replace(fulfillment, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
         case LabelRefunded() | LabelRefundFailed():

@@ -41,6 +41,8 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
     def summary(self) -> str:
         if code := self.unsent_reason():
             return f"customer email not sent ({code})"
+        if self.step is Step.DELIVER:
+            return f"the carrier has not scanned the label of parcel {self.part}"
         return "customer email processed" if self.step is Step.NOTIFY else f"{_format_job(self)} done"
 
 

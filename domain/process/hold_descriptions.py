@@ -43,7 +43,9 @@ def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:
     if reason is HoldReason.INCORRECT_ADDRESS:
         return "Correct the address, or cancel the order.", *release
     if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
-        if any(parcel.voided and not parcel.handed_over for parcel in view.fulfillments.values()):
+        if any(
+            parcel.voided and not (parcel.handed_over or parcel.stood_down) for parcel in view.fulfillments.values()
+        ):
             return "Release the order to buy a new label, or report the parcel as shipped with another one.", *release
         action = "Enter the parcel's details with `parcels set-details`, or fix the settings and release the order."
         return action, *release

@@ -12,6 +12,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.label_check_scheduling import final_check_ordinal, poll_ordinals
 from orderwright.domain.process.order_view import (
     OrderView,
     fulfillment_id,
@@ -210,7 +211,8 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         return
     if order.cancelling:
         if payment.open is None and not any(f.open or _must_cancel_pick(view, f) for f in view.fulfillments.values()):
-            yield _job(view, Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1)
+            checks = [job for number in view.fulfillments if (job := _final_label_check(view, number))]
+            yield from checks or [_job(view, Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1)]
     elif order.holds:
         yield from _hold_jobs(view)
     elif ended_unseen(view, policy):
@@ -296,8 +298,8 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one b
     unknown = view.payment.open is not None and view.payment.open.unknown
     blocked = bool(order.holds or order.cancelling or order.risk is None or unknown or _needs_reauthorization(view))
     for number, parcel in view.fulfillments.items():
-        if parcel.voidable and (ordinal := label_check_ordinal(parcel)):
-            yield _job(view, Step.DELIVER, number, ordinal)
+        if parcel.voidable_labels:
+            yield from (_job(view, Step.DELIVER, number, ordinal) for ordinal in poll_ordinals(view, number))
         if parcel.open:
             yield _job(view, Step(parcel.open), number, parcel.open_ordinal())
             if parcel.under_way():
@@ -315,13 +317,9 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one b
 _DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
 
 
-def label_check_ordinal(parcel: Fulfillment) -> int | None:
-    """Return the ordinal of the job that checks whether an unshipped parcel's label was voided, if one is needed.
-
-    The job belongs to the tracking step, whose ordinal 1 tracks the shipped parcel.
-    """
-    finished = parcel.voided or parcel.handed_over or parcel.stood_down or parcel.open == "refund_label"
-    return parcel.labels + 1 if parcel.voidable and not finished else None
+def _final_label_check(view: OrderView, number: int) -> DesiredJob | None:
+    ordinal = final_check_ordinal(view, number)
+    return _job(view, Step.DELIVER, number, ordinal) if ordinal else None
 
 
 def awaits_capture(view: OrderView) -> bool:
@@ -342,7 +340,7 @@ def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJ
     if not parcel.tracking:
         return _job(view, Step.LABEL, number, parcel.labels + 1)
     if parcel.address != view.order.address or parcel.voided:
-        return _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
+        return _final_label_check(view, number) or _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.created is None or parcel.created.sender == "carrier":
         return _job(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
     return _job(view, Step.PICK, number, parcel.picks + 1)

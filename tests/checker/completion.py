@@ -65,11 +65,12 @@ def all_orders_are_closed(evidence: Evidence) -> Findings:
 
 
 def no_leftover_jobs(evidence: Evidence) -> Findings:
-    """K18: closed orders have only refund jobs, refund emails and dead letters; every due job gets a wake-up."""
+    """K18: closed orders have only refunds, their emails, label checks and dead letters; due jobs get a wake-up."""
     dead_letters = {_run_name(row) for row in evidence.rows("dead_letters") if row["kind"] == "run"}
     closed = {event.subject for event in evidence.of_type("OrderClosed")}
     for row in evidence.rows("step_runs"):
-        if row["order_id"] in closed and row["state"] != "dead" and not _is_refund_job(row):
+        is_label_check = row["step"] == "deliver" and row["ordinal"] > 1
+        if row["order_id"] in closed and row["state"] != "dead" and not (_is_refund_job(row) or is_label_check):
             yield _run_name(row), f"is {row['state']} although its order is closed"
         if row["state"] == "ready" and _is_due(row, evidence) and not _will_wake(row, evidence):
             yield _run_name(row), f"is due but gets no wake-up before {row['wake_at']}"
@@ -139,7 +140,7 @@ def _compare_emails(evidence: Evidence) -> Findings:
     sent = {row["key"] for row in evidence.ledger_rows("mails")}
     for event in evidence.of_type("StepSucceeded"):
         key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
-        if key not in sent and not event.data["detail"].startswith(EMAIL_REJECTED):
+        if event.data["step"] == "notify" and key not in sent and not event.data["detail"].startswith(EMAIL_REJECTED):
             yield event.order_id, f"{key} is recorded as sent but is not in the email service's ledger"
     for row in evidence.ledger_rows("mails"):
         if f"order-{row['order_id']}" not in evidence.streams:

@@ -25,8 +25,8 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
-from orderwright.domain.process.steps.parcels import tracking_interval
 from orderwright.domain.process.steps.payment_sync import sync_first
+from orderwright.domain.process.steps.tracking import tracking_interval
 from orderwright.domain.process.warehouse_selection import Warehouse
 
 __all__ = [

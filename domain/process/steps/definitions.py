@@ -17,6 +17,7 @@ from orderwright.domain.process.steps import (
     picking,
     refunds,
     return_labels,
+    tracking,
 )
 from orderwright.domain.process.steps.context import Context, StepResult, parcel_stock
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -156,8 +157,9 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.DELIVER: StepDefinition(
         description="track a parcel",
         dependency="carrier",
-        begin=parcels.begin_deliver,
-        conclude=parcels.conclude_deliver,
+        begin=tracking.begin_deliver,
+        conclude=tracking.conclude_deliver,
+        stock_to_conclude=tracking.stock_to_ship,
         runs_while_blocked=True,
         manual=ManualResolution(
             build_response=manual_responses.delivered,

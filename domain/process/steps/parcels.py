@@ -1,4 +1,4 @@
-"""The steps that call the carrier: buy a label, hand over the parcel, track it, and refund an unused label."""
+"""The steps that call the carrier: buy a label, hand over the parcel, and refund an unused label."""
 
 from datetime import datetime, timedelta
 
@@ -9,7 +9,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
-from orderwright.domain.process.scheduling import awaits_capture, label_check_ordinal
+from orderwright.domain.process.scheduling import awaits_capture
 from orderwright.domain.process.steps.context import (
     Context,
     StepResult,
@@ -123,59 +123,6 @@ def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, c
 
 
 _MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(hours=1)
-TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1))
-
-
-def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Request the tracking status. An untracked parcel is assumed to be delivered after `Policy.unheard_of`."""
-    parcel = view.fulfillments[key.part]
-    if parcel.followed or parcel.left_at is None:
-        return StepResult(request=outside.TrackParcel(tracking=parcel.tracking or ""))
-    remaining = parcel.left_at + context.policy.unheard_of - context.now
-    if remaining > timedelta(0):
-        return StepResult(again_after=remaining)
-    return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=context.now)))
-
-
-def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
-    if not isinstance(response, outside.ParcelStatus):
-        raise unexpected_response(key, response)
-    if key.ordinal > 1:
-        return _conclude_label_check(view, key, response, context)
-    match response.status:
-        case "voided":  # the carrier may still deliver the parcel
-            changes = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
-            return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])
-        case "in_transit":
-            since = min(response.at, view.fulfillments[key.part].left_at or response.at)
-            return StepResult(again_after=response.poll_after or tracking_interval(context.now - since))
-        case "delivered":
-            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=response.at)))
-        case fate:
-            return StepResult(
-                changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=response.at))
-            )
-
-
-def _conclude_label_check(view: OrderView, key: JobKey, response: outside.ParcelStatus, context: Context) -> StepResult:
-    """Hold the order if an unshipped parcel's label was voided. The person who voided it may have bought another."""
-    if key.ordinal != label_check_ordinal(view.fulfillments[key.part]):
-        return StepResult()  # the parcel has shipped, or the worker itself is refunding the label
-    if response.status != "voided":
-        return StepResult(again_after=response.poll_after or TRACKING_INTERVALS[-1])
-    voided = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
-    hold = PlaceHold(
-        reason=HoldReason.SHIPPING_LABEL, note="label voided at the provider", by="carrier", at=context.now
-    )
-    return StepResult(changes=with_hold(view, voided, hold))
-
-
-def tracking_interval(in_transit: timedelta) -> timedelta:
-    """Return the polling interval, which grows with the time in transit."""
-    for interval in TRACKING_INTERVALS:
-        if in_transit < interval * 20:
-            return interval
-    return TRACKING_INTERVALS[-1]
 
 
 def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepResult:

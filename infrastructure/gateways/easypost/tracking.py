@@ -6,6 +6,8 @@ from orderwright.domain.outside import ParcelStatus
 from orderwright.infrastructure.gateways.easypost.objects import Shipment, Tracker
 
 IN_TRANSIT_POLL_FACTOR = 12
+_WITH_CARRIER = {"in_transit", "out_for_delivery", "available_for_pickup", "delivered", "return_to_sender"}
+_TIME_ZONE_MARGIN = timedelta(days=1)  # carriers may report a scan in local time
 
 
 def parcel_status(shipment: Shipment, now: datetime, poll_interval: timedelta) -> ParcelStatus:
@@ -13,12 +15,22 @@ def parcel_status(shipment: Shipment, now: datetime, poll_interval: timedelta) -
     tracker = shipment.tracker or Tracker(status="unknown")
     scans = tracker.tracking_details
     at = max((scan.datetime for scan in scans if scan.datetime), default=now)
+    scanned = _is_scanned(shipment, tracker)
     if tracker.status in {"delivered", "return_to_sender"}:
         # A returned parcel is also "delivered" when it reaches the sender.
         returned = "return_to_sender" in {tracker.status, *(scan.status for scan in scans)}
-        return ParcelStatus(status="returned" if returned else "delivered", at=min(at, now))
-    unscanned = tracker.status in {"unknown", "pre_transit"}
+        return ParcelStatus(status="returned" if returned else "delivered", at=min(at, now), scanned=scanned)
     slow_interval = poll_interval * IN_TRANSIT_POLL_FACTOR
-    if tracker.status == "cancelled" or (unscanned and shipment.is_voided):
-        return ParcelStatus(status="voided", at=now, poll_after=slow_interval)
-    return ParcelStatus(status="in_transit", at=at, poll_after=poll_interval if unscanned else slow_interval)
+    if tracker.status == "cancelled" or (shipment.is_voided and not scanned):
+        return ParcelStatus(status="voided", at=now, poll_after=slow_interval, scanned=scanned)
+    return ParcelStatus(
+        status="in_transit", at=at, poll_after=slow_interval if scanned else poll_interval, scanned=scanned
+    )
+
+
+def _is_scanned(shipment: Shipment, tracker: Tracker) -> bool:
+    """Return whether the carrier received the parcel. Tracking numbers are reused, so older scans do not count."""
+    times = [scan.datetime for scan in tracker.tracking_details if scan.datetime and scan.status in _WITH_CARRIER]
+    if times and shipment.postage_label:
+        return max(times) >= shipment.postage_label.created_at - _TIME_ZONE_MARGIN
+    return tracker.status in _WITH_CARRIER

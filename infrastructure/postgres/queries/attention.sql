@@ -26,6 +26,7 @@ UNION ALL
 SELECT 'discarded', d.order_id, 'dead-letter-' || d.id, d.died_at, 'dead letter of ' || d.step, d.id
 FROM dead_letters d JOIN step_runs r USING (order_id, step, part, ordinal)
 WHERE d.state = 'discarded' AND d.kind = 'run' AND r.state = 'dead' AND d.step NOT IN ('notify', 'refund')
+  AND NOT (d.step = 'deliver' AND r.ordinal > 1)
   AND (SELECT bool_and(e.type <> 'OrderClosed') FROM events e WHERE e.stream = 'order-' || d.order_id)
 UNION ALL
 SELECT 'stalled', r.order_id, 'plan-' || r.ordinal, r.due_at, 'not planned', NULL

@@ -159,3 +159,15 @@ def test_configuration_errors_name_the_setting(make_router):
         make_router(warehouse_service="")
     with pytest.raises(Transient, match="easypost_api_key"):
         send(make_router(easypost_api_key="wrong"))
+
+
+def test_only_a_scan_after_the_purchase_proves_that_the_carrier_has_the_parcel(account, make_router):
+    router = make_router()
+    request = outside.TrackParcel(tracking=send(router).tracking)
+    [shipment] = account.bought()
+    account.scan(shipment, "delivered")
+    shipment["tracker"]["tracking_details"][0]["datetime"] = "2025-01-01T00:00:00Z"  # a reused tracking number
+    assert not send(router, request).scanned
+    for status, scanned in [("pre_transit", False), ("error", False), ("in_transit", True), ("failure", True)]:
+        account.scan(shipment, status)
+        assert send(router, request).scanned is scanned

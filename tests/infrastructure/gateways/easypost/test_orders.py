@@ -1,23 +1,37 @@
 """Whole orders with EasyPost labels: missing data, labels voided in EasyPost's dashboard, and tracking."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from werkzeug.test import Client
 
 from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.application.settings.startup_settings import load
-from orderwright.commands import CancelOrder, CreateReturn, CustomsEntry, ReleaseOrder, SetParcelDetails, ShipParcel
+from orderwright.commands import (
+    CancelOrder,
+    ChangeAddress,
+    CreateReturn,
+    CustomsEntry,
+    HoldOrder,
+    ReleaseOrder,
+    SetParcelDetails,
+    ShipParcel,
+)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
 from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.steps import tracking
+from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.domain.examples import CUPS, example_personal_data
 from tests.servers.easypost import error
 from tests.support.shop import drive, expedite_runs
+
+NEW_ADDRESS = ChangeAddress("o1", address=Address(name="Test Customer", street="3 Test Rd", city="Oslo", country="NO"))
 
 
 @pytest.fixture
@@ -40,7 +54,9 @@ def settle(shop):
     """Run until all remaining jobs are timers."""
 
     def is_waiting():
-        return all(run.state == "ready" and run.due_at > shop.store.now() for run in shop.store.runs())
+        return all(
+            run.state == "dead" or (run.state == "ready" and run.due_at > shop.store.now()) for run in shop.store.runs()
+        )
 
     drive(shop, is_waiting, wake_ready_jobs=True)
 
@@ -120,10 +136,13 @@ def test_a_label_voided_after_shipment_needs_attention_until_the_parcel_arrives(
     assert not problems(shop)
 
 
-def test_a_cancellation_refunds_the_label_and_stops_polling(shop, account, start):
+def test_a_cancellation_refunds_the_label_and_eventually_stops_polling(shop, account, start, monkeypatch):
     start()
     execute(shop, CancelOrder("o1", reason="customer"))
     assert account.bought()[0]["refund_status"] == "submitted"
+    assert shop.closed("o1")
+    monkeypatch.setattr(tracking, "CANCELLED_LABEL_POLL_PERIOD", timedelta(0))
+    poll(shop)
     assert shop.is_idle()
     assert "LabelVoided" not in shop.event_types("o1")
 
@@ -143,4 +162,60 @@ def test_a_signed_webhook_closes_the_order_before_the_next_poll(shop, account, s
         ]
         assert (statuses, processor.process_batch()) == ([400, 200, 200], 1)
     settle(shop)
+    assert shop.closed("o1")
+
+
+def assert_shipped_once(shop, account):
+    first, *replacements = account.bought()
+    parcel = shop.view("o1").fulfillments[1]
+    assert (parcel.handed_over, parcel.picking, parcel.tracking) == (True, False, first["tracking_code"])
+    assert (shop.world.captures(), shop.stock().allocated) == ({"o1+1": 1}, 0)
+    assert "LinesCancelled" not in shop.event_types("o1")
+    assert all(shipment["refund_status"] for shipment in replacements)
+
+
+@pytest.mark.parametrize("earlier", [None, HoldOrder("o1"), NEW_ADDRESS])
+def test_a_carrier_scan_records_the_parcel_as_shipped(shop, account, start, earlier):
+    start()
+    if earlier:
+        execute(shop, earlier)
+    account.scan(account.bought()[0], "in_transit")
+    poll(shop)
+    assert_shipped_once(shop, account)
+
+
+@pytest.mark.parametrize("change", [CancelOrder("o1"), CancelOrder("o1", lines={1: 1}), NEW_ADDRESS])
+def test_a_change_after_a_scan_is_too_late_even_before_the_next_poll(shop, account, start, change):
+    start()
+    account.scan(account.bought()[0], "in_transit")
+    account.faults["get"].append("error_before")
+    execute(shop, change)
+    drive(shop, lambda: bool(shop.world.captures()))
+    assert_shipped_once(shop, account)
+    assert len(account.bought()) == 1
+
+
+def test_a_voided_label_that_the_carrier_scanned_is_not_replaced(shop, account, start):
+    start()
+    account.void(account.bought()[0])
+    poll(shop)
+    account.scan(account.bought()[0], "in_transit")
+    execute(shop, ReleaseOrder("o1"))
+    assert_shipped_once(shop, account)
+
+
+def test_a_scan_after_the_cancellation_needs_attention(shop, account, start):
+    start()
+    execute(shop, CancelOrder("o1"))
+    account.scan(account.bought()[0], "in_transit")
+    poll(shop)
+    assert "shipped after cancellation" in problems(shop)
+    assert shop.is_idle()
+
+
+def test_a_label_check_that_fails_permanently_does_not_block_the_cancellation(shop, account, start):
+    start()
+    account.faults["get"].append(error(404, "NOT_FOUND"))
+    execute(shop, CancelOrder("o1"))
+    assert "StepFailed" in shop.event_types("o1")
     assert shop.closed("o1")

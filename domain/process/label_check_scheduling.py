@@ -1,0 +1,46 @@
+"""Decide when to ask the carrier whether the label of an unshipped parcel was scanned or voided.
+
+These checks are jobs of the tracking step. Ordinal 1 tracks the shipped parcel, the following ordinals poll each of its
+voidable labels, and ordinals above `FINAL_CHECK_BASE` are final checks. A dead-lettered check is no longer scheduled,
+so it does not block its order.
+"""
+
+from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.order_view import OrderView, order_stream
+
+FIRST_POLL = 2
+FINAL_CHECK_BASE = 1_000
+
+
+def poll_ordinals(view: OrderView, number: int) -> list[int]:
+    """Return the ordinals of the jobs that poll the parcel's labels.
+
+    Staff may have used a label before it was replaced or cancelled, so such labels are polled too. That is unnecessary
+    with a warehouse service, which confirms that the parcel has not left.
+    """
+    parcel = view.fulfillments[number]
+    if parcel.handed_over or parcel.sent_anyway:
+        return []
+    by_staff = parcel.created is not None and parcel.created.sender == "person"
+    return [
+        ordinal
+        for ordinal, label in enumerate(parcel.voidable_labels, FIRST_POLL)
+        if (by_staff or parcel.uses_label(label)) and not _is_finished(view, number, ordinal)
+    ]
+
+
+def final_check_ordinal(view: OrderView, number: int) -> int | None:
+    """Return the ordinal of the check that must finish before the parcel is cancelled or gets a new label, if any.
+
+    The ordinal changes with every order event, so the result of the check is newer than the requested change.
+    """
+    parcel = view.fulfillments[number]
+    if not parcel.voidable or parcel.open or parcel.picking or parcel.handed_over or parcel.stood_down:
+        return None
+    ordinal = FINAL_CHECK_BASE + view.versions[order_stream(view.order_id)]
+    return None if _is_finished(view, number, ordinal) else ordinal
+
+
+def _is_finished(view: OrderView, number: int, ordinal: int) -> bool:
+    key = (Step.DELIVER, number, ordinal)
+    return key in view.process.done or key in view.process.failed
