@@ -69,6 +69,7 @@ class Customers:
             store=storage.store(),
             orders=self.orders(),
             dead_letters=storage.dead_letters(),
+            labels=storage.label_documents(),
         )
 
     def orders(self) -> CustomerOrders:

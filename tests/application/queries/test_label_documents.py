@@ -1,22 +1,27 @@
 """Test that shipping label files from the simulated carrier are stored in PostgreSQL and can be retrieved."""
 
+from base64 import b64decode
 from xml.etree import ElementTree as ET
 
 import pytest
 from msgspec.structs import replace
 
 from orderwright.application.ports.shipping_labels import EncryptedLabel
+from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.application.queries.label_documents import LabelDocuments
-from orderwright.commands import CancelOrder
+from orderwright.application.settings.startup_settings import load
+from orderwright.commands import CancelOrder, CreateReturn, ShipParcel
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process import Policy
 from orderwright.domain.values import Address
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.domain.examples import an_order
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive, order_placed_request
 
 NAME = "Test <Customer> & Söhne"
@@ -91,3 +96,17 @@ def test_storing_a_file_deletes_expired_ones(shop):
         shop.store.sql("UPDATE label_documents SET stored_at = stored_at - interval '50 days'")
         files.add(key, label)
     assert [files.get(key) for key in ("expired", "kept", "new")] == [None, label, label]
+
+
+def test_a_customer_export_includes_shipping_and_return_labels(shop, labels, database):
+    buy(shop)
+    for command in (ShipParcel("o1"), CreateReturn("o1", label=True)):
+        shop.handler.execute(command, actor="test")
+    drive(shop, lambda: "ReturnLabelPurchased" in shop.event_types("o1"), wake_ready_jobs=True)
+    catch_up(database)
+    values = {"database_url": database, "broker_url": "memory://", "accept_data_loss": True}
+    customer = CustomerMatch(owners=(shop.view("o1").order.placed.person.owner,), identifiers=("c1",))
+    with Runtime(load(values, environment={})[0]) as runtime:
+        [order] = runtime.customers.export().document(customer)["orders"]
+    expected = {labels.of_parcel("o1", 1).content, labels.of_return("o1", 1).content}
+    assert {b64decode(file["content"]) for file in order["label_files"]} == expected
