@@ -18,8 +18,9 @@ Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
 
 
-Sender = Literal["carrier", "service", "person", "customer"]
-"""How a parcel is dispatched: by a call to the carrier, by a warehouse service, by staff, or by store pickup."""
+Sender = Literal["carrier", "service", "person", "customer", "service_pickup"]
+"""How a parcel is dispatched: by a call to the carrier, by a warehouse service, by staff, or as a store pickup that
+staff (`customer`) or a warehouse service (`service_pickup`) prepares."""
 
 
 class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):

@@ -99,7 +99,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
 
     def is_pickup(self) -> bool:
         """Return whether the customer collects the parcel at the store."""
-        return self.created is not None and self.created.sender == "customer"
+        return self.created is not None and self.created.sender in {"customer", "service_pickup"}
 
     def open_ordinal(self) -> int:
         """Return the sequence number of the pending call among the calls of its kind, or 0 if none is pending."""

@@ -143,7 +143,7 @@ class Pick(TypedDict):
     ship_to: Address
     units: Annotated[list[PickUnits], Field(min_length=1)]
     service: Annotated[str, Field(description="Shipping service selected in the order", examples=["express"])]
-    tracking: Annotated[str, Field(description="Tracking number of the purchased label")]
+    tracking: Annotated[str, Field(description="Tracking number of the label, or a reference for a store pickup")]
     due: Annotated[datetime, Field(description="Ship-by deadline")]
 
 

@@ -299,7 +299,10 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "AuthorizationStarted": {**SHAPES["AuthorizationStarted"], "token?": "nonblank"},
     "Authorized": {**SHAPES["Authorized"], "one_capture?": "flag", "one_use?": "flag", "taken?": "text"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
-    "FulfillmentCreated": {**SHAPES["FulfillmentCreated"], "sender?": {"service", "person", "customer"}},
+    "FulfillmentCreated": {
+        **SHAPES["FulfillmentCreated"],
+        "sender?": {"service", "person", "customer", "service_pickup"},
+    },
     "LabelPurchased": {**SHAPES["LabelPurchased"], "followed?": "flag"},
     "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
     "LinesCancelled": {**SHAPES["LinesCancelled"], "reduced?": [ASSIGNMENT], "backorders?": [BACKORDER]},

@@ -26,7 +26,7 @@ from orderwright.domain.process.steps.context import (
     on_stocks,
     require_placed,
 )
-from orderwright.domain.values import Units
+from orderwright.domain.values import NO_ADDRESS, Units
 
 
 def stock_to_allocate(view: OrderView, warehouses: Sequence[warehouse_selection.Warehouse]) -> set[str]:
@@ -48,9 +48,9 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
         return StepResult(again_after=due - context.now)
     demand, digital = split_physical_and_digital(order)
     warehouses = warehouse_selection.rank_warehouses(context.warehouses, placed.country)
-    sender = context.policy.sender
-    if placed.service is orders.Service.PICK_UP and context.warehouses:
-        store, sender = placed.pickup_at or context.warehouses[0].id, "customer"
+    sender = _sender(placed, context.policy.sender)
+    if sender == "customer" and context.warehouses:
+        store = placed.pickup_at or context.warehouses[0].id
         if not (warehouses := [warehouse for warehouse in context.warehouses if warehouse.id == store]):
             return _hold_for_unknown_store(view, store, context)
     elif demand and context.policy.warehouse_rule:
@@ -78,6 +78,14 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     for assignment in assignments:
         changes += create_parcel(view, assignment, sender if assignment.warehouse else "carrier", context)
     return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
+
+
+def _sender(placed: orders.OrderPlaced, configured: fulfillments.Sender) -> fulfillments.Sender:
+    """Return who dispatches the order. A warehouse service gets pickups that have an address and name no store."""
+    if placed.service is not orders.Service.PICK_UP:
+        return configured
+    by_service = configured == "service" and not placed.pickup_at and placed.country != NO_ADDRESS.country
+    return "service_pickup" if by_service else "customer"
 
 
 def _hold_for_unknown_store(view: OrderView, store: str, context: Context) -> StepResult:

@@ -15,6 +15,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, stock_stream
@@ -62,10 +63,15 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
         person=(*view.order.former_people, placed.person)[parcel.address],
         units=parcel.units,
         service=placed.service,
-        tracking=parcel.tracking or "",
+        tracking=parcel.tracking or _pickup_reference(view, key.part),
         due=due if changes else parcel.due or due,
     )
     return external_call(changes, request, parcel.open_since, context)
+
+
+def _pickup_reference(view: OrderView, number: int) -> str:
+    """Return the substitute for a store pickup's tracking number, which warehouse services require."""
+    return f"{decode_id(view.order_id)}-{number}"
 
 
 def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -144,6 +150,8 @@ def conclude_stand_down(view: OrderView, key: JobKey, response: outside.Answer, 
 def record_shipped(view: OrderView, number: int, context: Context, *, by: str, tracking: str, carrier: str) -> Changes:
     """Mark the whole parcel as shipped and deduct its stock. Raises `CommandRefused`."""
     parcel = require_parcel(view, number)
+    if parcel.is_pickup() and tracking == _pickup_reference(view, number):
+        tracking = ""  # the warehouse service repeated the value from the request
     report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now)
     changes = on_fulfillment(view, number, report)
     if changes and not parcel.stood_down:

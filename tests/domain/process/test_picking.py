@@ -3,17 +3,19 @@
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order import HoldReason
+from orderwright.domain.order import HoldReason, Service
 from orderwright.domain.process import Policy, mark_shipped, steps
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps import picking
 from orderwright.domain.values import Money, Units
+from tests.domain.examples import an_order
 from tests.domain.process.test_corrections import (
     CUPS_NORTH,
     POTS_NORTH,
@@ -201,3 +203,29 @@ def test_second_pick_waits_for_reauthorization_with_a_single_capture_gateway() -
     shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.stock(POTS_NORTH).on_hand == 0
+
+
+def shop_with_pickup(**changes: Any) -> Pipeline:
+    shop = make_shop()
+    shop.policy = Policy(sender="service")
+    shop.place(replace(an_order(), service=Service.PICK_UP, **changes))
+    return run_until_picking(shop)
+
+
+def test_a_warehouse_service_completes_a_store_pickup_without_a_label_or_staff() -> None:
+    shop = shop_with_pickup()
+    shop.run_until_idle()
+    assert (captured(shop), shop.views["o1"].order.closed) == (4499, "delivered")
+    assert "LabelStarted" not in event_types(shop)
+
+
+@pytest.mark.parametrize(("tracking", "collected"), [("o1-1", True), ("1Z999", False)])
+def test_the_reference_of_a_store_pickup_is_not_a_tracking_number(tracking: str, collected: bool) -> None:
+    shop = shop_with_pickup()
+    shop.report("o1", 1, picking.record_shipped, tracking=tracking, carrier="")
+    assert (parcel(shop).handed_over, parcel(shop).delivered) == (True, collected)
+
+
+@pytest.mark.parametrize("changes", [{"pickup_at": "north"}, {"country": "ZZ"}])
+def test_staff_prepare_a_pickup_that_names_a_store_or_has_no_address(changes: dict[str, str]) -> None:
+    assert not parcel(shop_with_pickup(**changes)).pick
