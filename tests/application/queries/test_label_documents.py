@@ -37,9 +37,8 @@ def labels(shop):
     shop.receive()
     shop.receive("pot")
     [key] = keys.get_or_create_keys([CustomerIdentity(customer_id="c1")])
-    shop.store.append(
-        [order_placed_request(replace(an_order(), person=key.encrypt_person(PERSON)), shop.store, shop.policy)]
-    )
+    placed = replace(an_order(), customer=key.owner, person=key.encrypt_person(PERSON))
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
     return LabelDocuments(shop.store, files, keys)
 
 

@@ -42,6 +42,7 @@ def start(shop, make_router):
             shop.world.services.gateways(), carrier=configured.carrier, label_defaults=configured.label_defaults
         )
         shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files(90))
+        shop.handler = replace(shop.handler, key_store=shop.world.key_store)
         shop.worker(policy=Policy(sender="person"))
         shop.receive()
         shop.place_lines("o1", CUPS)
