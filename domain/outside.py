@@ -263,7 +263,8 @@ class ParcelAccepted(Struct, frozen=True, kw_only=True):
 class PickParcel(Struct, frozen=True, kw_only=True):
     """Request that a warehouse pick, pack and ship a parcel with its purchased label.
 
-    `service` is the shipping method and `due` is the shipping deadline.
+    `service` is the shipping method and `due` is the shipping deadline. A store pickup has no label, so its `tracking`
+    is only a reference.
     """
 
     key: str

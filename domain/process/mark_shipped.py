@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id
 from orderwright.domain.process.steps.allocation import create_parcel
@@ -33,6 +34,11 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     Raises `CommandRefused` if the report does not match the parcel.
     """
     parcel = require_parcel(view, number)
+    if parcel.voidable_labels and parcel.handed_over and units and subtract_units(parcel.units, units):
+        raise CommandRefused(
+            f"all of parcel {number} is already recorded as shipped, by a carrier scan or an earlier report; "
+            "refund or reship the units that were not in it"
+        )
     changes: Changes = ()
     units = units_in(parcel, units) if units and not parcel.handed_over else ()
     if units and (remaining := subtract_units(parcel.units, units)):

@@ -220,3 +220,12 @@ def test_a_label_check_that_fails_permanently_does_not_block_the_cancellation(sh
     execute(shop, CancelOrder("o1"))
     assert "StepFailed" in shop.event_types("o1")
     assert shop.closed("o1")
+
+
+def test_a_partial_shipment_report_after_a_scan_is_rejected(shop, account, start):
+    start()
+    account.scan(account.bought()[0], "in_transit")
+    poll(shop)
+    execute(shop, ShipParcel("o1", lines={1: CUPS.quantity}))
+    with pytest.raises(CommandRefused, match="already recorded as shipped"):
+        execute(shop, ShipParcel("o1", lines={1: 1}))
