@@ -1,4 +1,4 @@
-"""`orderwright parcels reship` and `parcels refund`: resolve a lost, damaged or returned parcel."""
+"""`orderwright parcels reship`, `refund` and `close`: resolve a lost, damaged or returned parcel."""
 
 from functools import partial
 from typing import Annotated
@@ -96,3 +96,31 @@ def refund(  # noqa: PLR0913 - one parameter per option
         note=parse_note(note),
     )
     return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+
+
+@command(app, "close")
+def close(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    parcel: Number = None,
+    problem: Problem = None,
+    line: Affected = None,
+    restock: Restock = False,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Resolve a lost, damaged or returned parcel without a refund or a reshipment."""
+    from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
+
+    request = ResolveParcel(
+        checked_id(order_id),
+        resolution=Resolution.NONE,
+        parcel=parcel,
+        problem=problem,
+        lines=parse_lines(line),
+        restock=restock,
+        note=parse_note(note),
+    )
+    return execute(cli, request, key=key, dry_run=dry_run)

@@ -1,11 +1,13 @@
 """Options shared by the CLI commands that refund or replace goods."""
 
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.returns.events import EarlierRefunds, Resolution
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -20,12 +22,7 @@ if TYPE_CHECKING:
 Refund = Annotated[bool, typer.Option("--refund", help="refund what the customer paid for the units")]
 Exchange = Annotated[bool, typer.Option("--exchange", help="send the customer replacement goods in a new, free order")]
 NoRefund = Annotated[bool, typer.Option("--no-refund", help="give the customer neither a refund nor a replacement")]
-Fee = Annotated[
-    str | None,
-    typer.Option(
-        help="fee to withhold from the refund, as a decimal (5.00) or in minor currency units such as cents (500)"
-    ),
-]
+Fee = Annotated[str | None, typer.Option(help="fee to withhold from the refund, with its decimal places, such as 5.00")]
 Shipping = Annotated[bool, typer.Option("--shipping", help="also refund the shipping charge")]
 Skus = Annotated[
     list[str] | None,
@@ -70,6 +67,15 @@ def parse_skus(options: list[str] | None) -> dict[int, str]:
     return skus
 
 
+def parse_fee(text: str, currency: str) -> int:
+    """Return minor units. Decimal places are required, because `5` is 0.05 for `--amount` but 5.00 in the dashboard."""
+    places = EXPONENTS[currency]
+    separator = {0: "", 3: r"\."}.get(places, "[.,]")  # 1,000 could contain a thousands separator
+    if not re.fullmatch(rf"0|[0-9]{{1,15}}{separator}[0-9]{{{places}}}", text):
+        raise Usage(f"--fee {text}: write the fee in {currency} with {places} decimal places, such as {5:.{places}f}")
+    return int(re.sub("[.,]", "", text))
+
+
 def read_address(path: Path | None) -> "Address | None":
     from orderwright.application.submission import parse_ship_to
 
@@ -80,11 +86,9 @@ def execute_with_fee(
     cli: Cli, build: Callable[..., "OrderCommand"], order_id: str, fee: str | None, *, key: str, dry_run: bool
 ) -> int:
     """Parse the fee in the order's currency, run `build(order_id, fee=...)`, and return the exit code."""
-    from orderwright.application.submission import parse_amount
-
     encoded = parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
-        request = build(order_id, fee=0 if fee is None else parse_amount(fee, handler.currency(encoded), "--fee"))
+        request = build(order_id, fee=0 if fee is None else parse_fee(fee, handler.currency(encoded)))
         result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
     return report(cli, request.order_id, result, dry_run=dry_run)

@@ -19,7 +19,10 @@ from orderwright.entrypoints.cli.registry import app
 GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
-    "parcels": {"list", "shipped", "short", "reship", "refund", "ready", "collected", "labels", "slips", "set-details"},
+    "parcels": {
+        *("list", "shipped", "short", "ready", "collected", "labels", "slips", "set-details"),
+        *("reship", "refund", "close"),
+    },
     "webhooks": {
         *("add", "list", "update", "remove", "enable", "disable"),
         *("test", "deliveries", "resend", "rotate-secret"),
