@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 
 from tests.checker.evidence import Event, Evidence, split_fulfillment
-from tests.checker.reference_model import OrderModel
+from tests.checker.reference_model import OrderModel, parcel_kind
 from tests.checker.verdict import Findings
 
 Positions = dict[tuple[str, str], int]
@@ -62,6 +62,12 @@ def _requires_plan(event: Event, model: OrderModel, positions: Positions) -> Ite
     plan = model.assigned.get(event.subject, {})
     if plan.get("warehouse") != event.data["warehouse"] or plan.get("units") != event.data["units"]:
         yield "is not in the plan"
+    kind, physical = parcel_kind(event), "pickup" if model.placed.get("service") == "pick-up" else "shipment"
+    for item in event.data["units"]:
+        if kind != (expected := "digital" if item["line"] in model.digital_lines else physical):
+            yield f"fulfills line {item['line']} as {kind}, expected {expected}"
+    if kind == "pickup" and model.placed.get("pickup_at") not in (None, event.data["warehouse"]):
+        yield f"is not at the store {model.placed['pickup_at']}"
 
 
 def _requires_parcel(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
@@ -74,7 +80,7 @@ def _requires_parcel(event: Event, model: OrderModel, positions: Positions) -> I
 def _requires_stock_and_label(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     yield from _requires_authorization(event, model, positions)
     parcel = model.parcels[split_fulfillment(event.subject)[1]]
-    if parcel.tracking is None:
+    if parcel.tracking is None and parcel.kind == "shipment":
         yield "without a label"
     for stream in parcel.by_stream():
         if ("StockAllocated", f"{stream} {parcel.fulfillment_id}") not in positions:
@@ -120,6 +126,7 @@ _RULES: dict[str, Callable[[Event, OrderModel, Positions], Iterator[str]]] = {
     "StockAllocated": _requires_parcel,
     "LabelStarted": _requires_authorization,
     "HandOverStarted": _requires_stock_and_label,
+    "ReadyForPickup": _requires_stock_and_label,
     "PickStarted": _requires_stock_and_label,
     "CaptureStarted": _requires_handover,
     "Captured": _requires_handover,

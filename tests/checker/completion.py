@@ -117,9 +117,14 @@ def effects_happened_once(evidence: Evidence) -> Findings:
 def _compare_parcels(evidence: Evidence) -> Findings:
     """Check that the carrier's ledger and the events list the same parcels.
 
-    For a parcel shipped by a warehouse, the events contain the tracking number instead of the scan ID.
+    For a parcel shipped by a warehouse, the events contain the tracking number instead of the scan ID. Store
+    pickups and digital goods never reach the carrier.
     """
-    sent = {event.data["scan_id"] for event in evidence.of_type("HandedOver") if event.data["key"].endswith(":shipped")}
+    sent = {
+        event.data["scan_id"]
+        for event in evidence.of_type("HandedOver")
+        if event.data["key"].endswith((":shipped", ":digital"))
+    }
     sent |= {event.data["tracking"] for event in evidence.of_type("SentAnyway")}
     for table, kind, name in (("labels", "LabelPurchased", "tracking"), ("scans", "HandedOver", "scan_id")):
         kinds = (kind, "ReturnLabelPurchased") if table == "labels" else (kind,)

@@ -31,7 +31,7 @@ ADDRESS = {
     "region": "nonblank?",
     "postal_code": "nonblank?",
 }
-ASSIGNMENT = {"fulfillment_id": "fulfillment", "warehouse": "key", "units": [UNITS]}
+ASSIGNMENT = {"fulfillment_id": "fulfillment", "warehouse": "key or empty", "units": [UNITS]}
 BACKORDER = {"warehouse": "key", "units": {**UNITS, "quantity": "amount"}}
 HOLDS = {
     "AWAITING_PAYMENT",
@@ -62,6 +62,11 @@ SENT = {"tracking": "text", "carrier": "text", "by": "nonblank", "at": "timestam
 SHARE = {"fulfillment_id": "fulfillment", "amount": MONEY}
 REFUND_SHARE = {"number": "count", **SHARE}
 EXTERNAL = {"payment": "nonblank", "amount": MONEY, "at": "timestamp"}
+PARCEL_DETAILS = {
+    "weight_g": "amount",
+    "size_cm": "size?",
+    "customs": [{"line": "count", "hs_code": "nonblank", "origin_country": "nonblank", "unit_value": "amount"}],
+}
 OPERATIONS = {"authorize", "capture", "void", "refund"}
 
 SHAPES: dict[str, dict[str, Any]] = {
@@ -167,19 +172,13 @@ SHAPES: dict[str, dict[str, Any]] = {
     "PickWithdrawn": RESPONSE,
     "StandDownRefused": FAILURE,
     "LabelVoided": {"tracking": "nonblank", "at": "timestamp"},
-    "ParcelDetailsSet": {
-        "weight_g": "amount",
-        "size_cm": "size?",
-        "customs": [{"line": "count", "hs_code": "nonblank", "origin_country": "nonblank", "unit_value": "amount"}],
-        "by": "text",
-        "at": "timestamp",
-    },
+    "ParcelDetailsSet": {**PARCEL_DETAILS, "by": "text", "at": "timestamp"},
     "TrackingNamed": {**SENT, "tracking": "nonblank"},
     "SentAnyway": SENT,
     "UnitsSplitOff": {"units": [UNITS], "at": "timestamp"},
     "HandOverStarted": INTENT,
     "HandOverRefused": FAILURE,
-    "HandedOver": {**RESPONSE, "scan_id": "nonblank"},
+    "HandedOver": {**RESPONSE, "scan_id": "text"},
     "Delivered": {"at": "timestamp"},
     "Undelivered": {"fate": {"lost", "returned"}, "at": "timestamp"},
     "UnitsTakenOut": {"units": [UNITS], "at": "timestamp"},
@@ -216,9 +215,9 @@ SHAPES |= {
     "MoneyOwedSettled": {"debt": {"outside", "overpayment", "external_refund"}, "amount": MONEY, **_DECIDED_2},
     "OutsideRefundApproved": {
         "amount": MONEY,
-        "refund": "count",
+        "refund": "amount",
         "units": [UNITS],
-        "shipping": "count",
+        "shipping": "amount",
         "reason": "nonblank",
         **_DECIDED_2,
     },
@@ -265,7 +264,12 @@ SHAPES |= {
         "amount": MONEY,
         **dict.fromkeys(("shipping", "deducted", "deducted_external"), "amount"),
     },
-    "ReplacementLinked": {**_RETURN, "order_id": "key", "paid_order_id": "key"},
+    "ReplacementLinked": {
+        **_RETURN,
+        "order_id": "key",
+        "paid_order_id": "key",
+        "parcel_details?": [{**PARCEL_DETAILS, "units": [UNITS]}],
+    },
     "ReturnLabelRequested": {**_RETURN, "by": "nonblank"},
     "ReturnLabelCallStarted": {**_RETURN, **RESPONSE, "operation": {"buy", "refund"}, "address": "amount"},
     "ReturnLabelPurchased": {**_RETURN, **SHAPES["LabelPurchased"], "tracking_url": "text"},
@@ -276,7 +280,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "OrderPlaced": {
         "order_id": "key",
         "customer": "key",
-        "person": ENCRYPTED,
+        "person": {**ENCRYPTED, "owner": "key or empty"},  # K38 reports unencrypted data
         "country": "country",
         "lines": [LINE_2],
         "shipping": MONEY,
@@ -354,6 +358,7 @@ _LEAVES: dict[str, Callable[[Any], Any]] = {
     "count": lambda value: _is_integer(value, 1),
     "change": lambda value: type(value) is int and value != 0,
     "key": lambda value: isinstance(value, str) and _KEY.fullmatch(value),
+    "key or empty": lambda value: value == "" or _LEAVES["key"](value),
     "fulfillment": lambda value: isinstance(value, str) and _FULFILLMENT.fullmatch(value),
     "currency": lambda value: isinstance(value, str) and re.fullmatch("[A-Z]{3}", value),
     "country": lambda value: isinstance(value, str) and re.fullmatch("[A-Z]{2}", value),

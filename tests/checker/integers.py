@@ -36,7 +36,7 @@ def _floats(value: Any, path: str = "data") -> Iterator[tuple[str, float]]:
         yield path, value
     elif isinstance(value, dict):
         for name, inner in value.items():
-            yield from _floats(inner, f"{path}.{name}")
+            yield from () if name == "size_cm" else _floats(inner, f"{path}.{name}")
     elif isinstance(value, list):
         for index, inner in enumerate(value):
             yield from _floats(inner, f"{path}[{index}]")

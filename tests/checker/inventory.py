@@ -95,7 +95,8 @@ def tracking_numbers_are_unique(evidence: Evidence) -> Findings:
     """Check that each tracking number and scan ID identifies one parcel."""
     models = [fold(order_id, events) for order_id, events in evidence.orders.items()]
     tracking = Counter(parcel.tracking for model in models for parcel in model.parcels.values() if parcel.tracking)
-    scans = Counter(event.data["scan_id"] for event in evidence.of_type("HandedOver"))
+    shipments = {p.fulfillment_id for model in models for p in model.parcels.values() if p.kind == "shipment"}
+    scans = Counter(event.data["scan_id"] for event in evidence.of_type("HandedOver") if event.subject in shipments)
     for number, count in (*tracking.items(), *scans.items()):
         if count > 1:
             yield number, f"is used by {count} parcels"

@@ -72,8 +72,7 @@ def _check_amounts(evidence: Evidence) -> Findings:
             before = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
             paid.append(event.data["fulfillment_id"])
             after = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
-            fee = 0 if before else model.placed["shipping"]["amount"]
-            price = {**model.placed["total"], "amount": model.price_of(after) - model.price_of(before) + fee}
+            price = {**model.placed["total"], "amount": model.price_of(after) - model.price_of(before)}
             if event.data["amount"] != price:
                 yield event.data["fulfillment_id"], f"costs {price}, but {event.data['amount']} was captured"
 

@@ -120,7 +120,7 @@ def _summary(model: OrderModel) -> Row:
         "units_backordered": sum(item["units"]["quantity"] for item in model.backorders),
         "units_shipped": sum(parcel.quantity for parcel in model.shipped_parcels()),
         "units_delivered": sum(parcel.quantity for parcel in active if parcel.state == "delivered"),
-        "parcels": len(active),
+        "parcels": sum(parcel.kind != "digital" for parcel in active),
         "parcel_details": [_parcel(model, number) for number in model.parcels],
         "placed_at": _timestamp(placed["placed_at"]),
         "updated_at": _timestamp(last.recorded_at),
@@ -135,6 +135,8 @@ def _parcel(model: OrderModel, number: int) -> Row:
     row = {"number": number, "warehouse": parcel.warehouse, "units": parcel.quantity, "state": parcel.state}
     if parcel.due:
         row["due"] = parcel.due
+    if parcel.ready_for_pickup:
+        row["ready_for_pickup"] = True
     if parcel.money:
         row["money"] = parcel.money
     if parcel.settled is not None:

@@ -15,6 +15,7 @@ class Parcel:
     """The state of one fulfillment.
 
     Attributes:
+        kind: shipment, pickup or digital.
         state: planned, labelled, picking, handed_over, delivered, lost, returned, stood_down or sent_anyway.
         money: The payment status if the gateway did not capture the amount.
         sent_anyway: The parcel was shipped although it was cancelled.
@@ -24,12 +25,14 @@ class Parcel:
     number: int
     warehouse: str
     units: list[Row]
+    kind: str
     state: str = "planned"
     tracking: str | None = None
     carrier: str | None = None
     money: str | None = None
     settled: int | None = None
     due: str | None = None
+    ready_for_pickup: bool = False
     sent_anyway: bool = False
 
     @property
@@ -37,9 +40,9 @@ class Parcel:
         return sum(item["quantity"] for item in self.units)
 
     def by_stream(self) -> Counter[str]:
-        """Count the parcel's units by stock stream."""
+        """Count the parcel's units by stock stream. Digital units use no stock."""
         streams = Counter[str]()
-        for item in self.units:
+        for item in () if self.kind == "digital" else self.units:
             streams[f"stock-{self.warehouse}+{item['sku']}"] += item["quantity"]
         return streams
 
@@ -93,6 +96,10 @@ class OrderModel:
         return Counter({line["number"]: line["quantity"] for line in self.placed.get("lines", [])})
 
     @property
+    def digital_lines(self) -> set[int]:
+        return {line["number"] for line in self.placed["lines"] if line.get("digital")}
+
+    @property
     def refunded(self) -> int:
         """The amount refunded to the customer, through the gateway or by other means."""
         return sum(share.amount for share in self.refunds.values() if share.state in ("refunded", "elsewhere"))
@@ -122,12 +129,19 @@ class OrderModel:
         return promised
 
     def price_of(self, parcels: Iterable[Parcel]) -> int:
-        """Return the price of the units in these parcels, prorating each line's amount cumulatively."""
+        """Return what the gateway collects for these parcels, prorating each line's amount cumulatively.
+
+        Shipping and fees are due with the first physical unit, if the order has any. Outside payments are used first.
+        """
         units = Counter[int]()
         for parcel in parcels:
             for item in parcel.units:
                 units[item["line"]] += item["quantity"]
-        return sum(line["amount"] * units[line["number"]] // line["quantity"] for line in self.placed["lines"])
+        price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in self.placed["lines"])
+        if units.keys() & (self.ordered.keys() - self.digital_lines or self.digital_lines):
+            price += sum(charge["amount"] for charge in (self.placed["shipping"], *self.placed.get("fees", [])))
+        price = max(0, price - sum(part["amount"] for part in self.placed.get("settled", [])))
+        return int(price - price % self.placed.get("amount_step", 1))
 
     def apply(self, event: Event) -> None:
         """Apply an event from any of the order's streams."""
@@ -269,10 +283,17 @@ def _outcome_unknown(model: OrderModel, event: Event) -> None:
     model.unknown = True
 
 
+def parcel_kind(created: Event) -> str:
+    """Return `digital`, `pickup` or `shipment` for a `FulfillmentCreated` event."""
+    if created.data.get("warehouse") == "":
+        return "digital"
+    return "pickup" if created.data.get("sender") == "customer" else "shipment"
+
+
 def _created(model: OrderModel, event: Event) -> None:
     fulfillment_id, data = event.subject, event.data
     number = split_fulfillment(fulfillment_id)[1]
-    model.parcels[number] = Parcel(fulfillment_id, number, data["warehouse"], data["units"])
+    model.parcels[number] = Parcel(fulfillment_id, number, data["warehouse"], data["units"], parcel_kind(event))
 
 
 def _set_parcel_state(state: str) -> Callable[[OrderModel, Event], None]:
@@ -292,8 +313,9 @@ def _set_parcel_state(state: str) -> Callable[[OrderModel, Event], None]:
     return change
 
 
-def _pick_started(model: OrderModel, event: Event) -> None:
-    model.parcels[split_fulfillment(event.subject)[1]].due = parse_timestamp(event.data["due"]).isoformat()
+def _deadline_set(model: OrderModel, event: Event) -> None:
+    parcel = model.parcels[split_fulfillment(event.subject)[1]]
+    parcel.due, parcel.ready_for_pickup = parse_timestamp(event.data["due"]).isoformat(), event.type == "ReadyForPickup"
 
 
 def _failed(model: OrderModel, event: Event) -> None:
@@ -335,7 +357,8 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "OperationNotDone": _outcome_known,
     "FulfillmentCreated": _created,
     "LabelPurchased": _set_parcel_state("labelled"),
-    "PickStarted": _pick_started,
+    "PickStarted": _deadline_set,
+    "ReadyForPickup": _deadline_set,
     "PickAccepted": _set_parcel_state("picking"),
     "PickWithdrawn": _set_parcel_state("labelled"),
     "TrackingNamed": _set_parcel_state(""),

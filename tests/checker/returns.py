@@ -1,6 +1,6 @@
 """Returns invariant (K42). Each finding starts with the name of the property that it violates.
 
-- returned: no unit is returned or claimed more often than it shipped.
+- returned: no unit is returned or claimed more often than it shipped, and no digital unit at all.
 - compensated: no unit gets more than one refund or replacement, across an order and all its replacements.
 - replacement: each exchange or reshipment has one linked order with the same quantities, and costs nothing.
 - amount: each refund is the price less its deductions, and is approved on the order that was paid.
@@ -56,6 +56,8 @@ def _quantities(order_id: str, events: list[Event]) -> Findings:  # noqa: C901, 
                 reserved[number] = reserved[number] if number in claims else received[number]
             case _:
                 continue
+        if digital := reserved[number].keys() & model.digital_lines:
+            yield order_id, f"returned: line {min(digital)} is digital"
         too_many = sum(reserved.values(), Counter[int]()) - model.shipped()
         if excess := too_many + (received[number] - reserved[number]) + (cancelled - model.cancelled):
             yield order_id, f"returned: {dict(excess)} too many at {event.position}"

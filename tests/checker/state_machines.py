@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from tests.checker.evidence import Event
+from tests.checker.reference_model import parcel_kind
 
 Table = dict[tuple[str, str], str]
 
@@ -118,7 +119,6 @@ _FULFILLMENT = """
     recalling    StandDownRefused       leaving
     recalling    CallNotDone            picking
     picking      PickWithdrawn          labelled
-    picking      ReadyForPickup         picking
     picking      ShortPicked            picking
     picking      StoodDown              owed
     created      UnitsSplitOff          created
@@ -149,6 +149,38 @@ _FULFILLMENT = """
     refunding    LabelRefunded          down
     refunding    LabelRefundFailed      down
     refunding    CallNotDone            owed
+"""
+_PICKUP = """
+    new          FulfillmentCreated     created
+    created      PickStarted            ordering
+    ordering     PickAccepted           picking
+    picking      ReadyForPickup         ready
+    picking      PickWithdrawn          created
+    picking      StandDownStarted       recalling
+    ready        PickWithdrawn          created
+    ready        StandDownStarted       recalling
+    recalling    PickWithdrawn          created
+    collected    Delivered              delivered
+    named        HandedOver             gone
+    gone         Delivered              delivered
+    gone         Undelivered            undelivered
+    down         SentAnyway             down
+    down         Delivered              down
+    down         Undelivered            down
+"""
+_AT_THE_STORE = """
+    {state}      UnitsTakenOut          {state}
+    {state}      UnitsSplitOff          {state}
+    {state}      ShortPicked            {state}
+    {state}      ParcelDetailsSet       {state}
+    {state}      HandedOver             collected
+    {state}      TrackingNamed          named
+    {state}      StoodDown              down
+"""
+_DIGITAL = """
+    new          FulfillmentCreated     created
+    created      HandedOver             released
+    released     Delivered              delivered
 """
 _RETURN = """
     new          ReturnRequested        requested
@@ -198,7 +230,7 @@ ABORT_EVENTS = {"OperationNotDone", "CallNotDone", "PickWithdrawn"}
 
 
 def _table(text: str) -> Table:
-    rows = [line.split() for line in text.strip().splitlines()]
+    rows = [line.split() for line in text.splitlines() if line]
     return {(state, event): after for state, event, after in rows}
 
 
@@ -233,6 +265,11 @@ _TABLES = {
     "payment": _with_refunds(_table(_PAYMENT)),
     "fulfillment": _with_unused_labels(_table(_FULFILLMENT)),
 }
+_PARCEL_TABLES = {
+    "shipment": _TABLES["fulfillment"],
+    "pickup": _table(_PICKUP + "".join(_AT_THE_STORE.format(state=state) for state in ("created", "picking", "ready"))),
+    "digital": _table(_DIGITAL),
+}
 _STOCK = {
     *("StockReceived", "StockAllocated", "StockBackordered", "BackorderWithdrawn", "AllocationReleased"),
     *("StockShipped", "StockAdjusted"),
@@ -248,7 +285,8 @@ def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:
         return
     if category in _TABLES:
         events = _merge_captures(events)
-        yield from _illegal_transitions(_TABLES[category], events)
+        table = _PARCEL_TABLES[parcel_kind(events[0])] if category == "fulfillment" else _TABLES[category]
+        yield from _illegal_transitions(table, events)
         yield from _unpaired_results(events)
     yield from _RULES[category](events)
 
@@ -293,7 +331,7 @@ def _unpaired_results(events: Sequence[Event]) -> Iterator[str]:
             started = None
         elif event.type in ABORT_EVENTS:
             started = None
-        elif event.type == "HandedOver" and not event.data["key"].endswith(":shipped"):
+        elif event.type == "HandedOver" and not event.data["key"].endswith((":shipped", ":digital")):
             yield f"HandedOver (version {event.version}) has no matching request"
 
 

@@ -76,9 +76,12 @@ def _content_hash(order: Row) -> str:
 
 def _personal_fields(order: Row) -> Row:
     """Normalize the personal fields of a submitted, plain-text or decrypted order."""
+    address = order.get("ship_to") or order.get("bill_to") or {}
+    if address.get("country") == "ZZ":  # the placeholder for a store pickup without an address
+        address = {}
     return {
         "customer_id": order["customer_id"],
-        "ship_to": {name: value for name, value in order["ship_to"].items() if value is not None},
+        "ship_to": {name: value for name, value in address.items() if value is not None},
         "note": order.get("note") or "",
     }
 

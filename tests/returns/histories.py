@@ -5,7 +5,9 @@ from random import Random
 
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order import SettledElsewhere
+from orderwright.domain.order import Fee, Service, SettledElsewhere
+from orderwright.domain.values import OrderLine
+from tests.domain.examples import eur
 from tests.returns.shop import ReturnsShop
 
 ACTIONS = 40
@@ -17,8 +19,7 @@ def violations(seed):
     with closing(ReturnsShop()) as shop:
         for sku in ("cup", "pot", "mug"):
             shop.receive(sku, random.randint(2, 8), random.choice(["north", "south"]))
-        gift_card = random.choice([0, 0, 0, 2000, 4499])
-        shop.submit(settled=(SettledElsewhere(by="gift card", amount=gift_card),) if gift_card else ())
+        shop.submit(**_order(random))
         for index in range(ACTIONS):
             order_id = random.choice(orders)
             if random.random() < 0.4:
@@ -30,6 +31,29 @@ def violations(seed):
                 orders.append(replacement)
         dead = [f"dead letter: {job.last_error}" for job in shop.store.runs() if job.state == "dead"]
         return shop.violations() + dead
+
+
+def _order(random):
+    """Return the fields of an order that may have tax, discounts, fees, a digital line, a gift card or store pickup."""
+    step, share = random.choice([1, 1, 1, 50]), random.choice([0, -150, 100])
+    lines = (
+        OrderLine(number=1, sku="cup", quantity=3, amount=1000 + share, share=share, tax=160),
+        OrderLine(number=2, sku="pot", quantity=1, amount=3000, discount=500, digital=random.random() < 0.25),
+    )
+    fees = random.choice([(), (Fee(name="gift wrap", amount=250),)])
+    total = sum(part.amount for part in (*lines, *fees)) + 500
+    gift_card = random.choice([0, 0, 0, 2000, total])
+    return {
+        "lines": lines,
+        "shipping": eur(500),
+        "fees": fees,
+        "total": eur(total),
+        "tax": max(0, share),
+        "discount": max(0, -share),
+        "amount_step": step,
+        "settled": (SettledElsewhere(by="gift card", amount=gift_card),) if gift_card else (),
+        "service": Service.PICK_UP if random.random() < 0.25 else Service.STANDARD,
+    }
 
 
 def _execute(shop, command, key):

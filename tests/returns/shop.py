@@ -12,17 +12,16 @@ from orderwright.domain.process import Policy
 from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.infrastructure.serialization.codec import encode
-from tests.checker import inventory
-from tests.checker.event_schemas import SHAPES, schema_errors
 from tests.checker.evidence import Evidence
-from tests.checker.refunds import refunds_are_exact
-from tests.checker.returns import returns_are_exact
-from tests.checker.state_machines import stream_violations
+from tests.checker.expect import Expect
+from tests.checker.invariants import invariants
 from tests.domain.examples import an_order
 from tests.support.faulty_stores import FaultyMemory
 from tests.support.shop import RecordingGateway, Shop, order_placed_request, step_once
 
 WAREHOUSES = ("north", "south")
+INVARIANTS = {"K4", "K6", "K7", "K10", "K11", "K12", "K13", "K14", "K15", "K37", "K40", "K41", "K42"}
+"""The invariants that need only the events and the payment ledger."""
 
 
 class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
@@ -57,7 +56,9 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
 
     def ship(self, order_id="o1", outcome="delivered", lines=None):
         for number, parcel in self.view(order_id).fulfillments.items():
-            if parcel.picking:
+            if parcel.picking and parcel.is_pickup():
+                self.do((c.MarkCollected if outcome else c.MarkReadyForPickup)(order_id, parcel=number))
+            elif parcel.picking:
                 self.do(c.ShipParcel(order_id, parcel=number, tracking=f"T{self.store.head()}", lines=lines))
                 if outcome:
                     self.do(c.RecordDelivery(order_id, parcel=number, outcome=outcome))
@@ -78,8 +79,7 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
     def amounts(self, table):
         return [row["amount"] for row in self.ledger(table)]
 
-    def violations(self):
-        """Return the findings of the independent checker and of reconciliation."""
+    def evidence(self):
         events = []
         for row in self.store.read_all(after=0, limit=100_000):
             name, schema, data = encode(row.event)
@@ -87,13 +87,11 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
             events.append(
                 {"position": row.position, "stream": row.stream, "version": row.version, "recorded_at": "", **stored}
             )
-        evidence = Evidence({"events": events}, {table: self.ledger(table) for table in ("captures", "refunds")})
-        found = [text for _, text in returns_are_exact(evidence)]
-        found += [f"refunds: {text}" for _, text in refunds_are_exact(evidence)]
-        for check in (inventory.stock_is_conserved, inventory.allocations_match_orders):
-            found += [f"stock: {text}" for _, text in check(evidence)]
-        for stream, history in evidence.streams.items():
-            if stream.startswith("returns-"):
-                found += [f"lifecycle: {text}" for text in stream_violations(stream, history)]
-                found += [f"schema: {text}" for e in history for text in schema_errors(e.data, SHAPES[e.type])]
+        tables = ("authorizations", "captures", "voids", "refunds", "labels", "scans", "mails")
+        return Evidence({"events": events}, {table: self.ledger(table) for table in tables})
+
+    def violations(self, evidence=None):
+        """Return the findings of the independent checker and of reconciliation."""
+        evidence, checks = evidence or self.evidence(), [i for i in invariants(Expect()) if i.name in INVARIANTS]
+        found = [f"{invariant.name} {text}" for invariant in checks for _, text in invariant.check(evidence)]
         return found + [f"reconcile: {difference.kind}" for difference in reconcile_stock(self.store)]

@@ -26,6 +26,10 @@ def all_requested(_original):
     return lambda item: by_line(item.opened.units)
 
 
+def with_digital_goods(_original):
+    return lambda view: {number: parcel for number, parcel in view.fulfillments.items() if parcel.handed_over}
+
+
 def free_of_fees(original):
     return lambda view, **options: original(view, **options | {"deduction": 0})
 
@@ -38,18 +42,19 @@ def without_links(original):
 
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
 BUGS = {
-    "earlier returns are forgotten": (0, "returned", eligibility, "_unreserved", lambda _: eligibility.shipped_units),
+    "earlier returns are forgotten": (7, "returned", eligibility, "_unreserved", lambda _: eligibility.shipped_units),
+    "digital units are returned": (4, "returned: line 2", eligibility, "shipped_parcels", with_digital_goods),
     "units arrive repeatedly": (0, "returned", Return, "outstanding", all_requested),
-    "units are settled before they arrive": (0, "compensated", Return, "to_settle", all_requested),
-    "replaced units stay refundable": (0, "compensated", Returns, "replaced", constant(Counter())),
-    "refunded units are replaced": (12, "compensated", settlement, "_require_uncompensated", constant(None)),
-    "a replacement refunds itself": (45, "amount", OrderView, "paid_order_id", lambda _: lambda view: view.order_id),
-    "the fee is not withheld": (6, "amount", refunds, "approve_refund", free_of_fees),
-    "refunds exceed captures": (0, "refunds", Payment, "refundable", constant(5000)),
+    "units are settled before they arrive": (1, "compensated", Return, "to_settle", all_requested),
+    "replaced units stay refundable": (3, "compensated", Returns, "replaced", constant(Counter())),
+    "refunded units are replaced": (5, "compensated", settlement, "_require_uncompensated", constant(None)),
+    "a replacement refunds itself": (28, "amount", OrderView, "paid_order_id", lambda _: lambda view: view.order_id),
+    "the fee is not withheld": (3, "amount", refunds, "approve_refund", free_of_fees),
+    "refunds exceed captures": (0, "K40", Payment, "refundable", constant(5000)),
     "the stock is not updated": (0, "restocked", restocking, "on_stocks", constant(())),
     "reconciliation sees missing stock": (0, "reconcile: restock", restocking, "on_stocks", constant(())),
-    "the link is not stored": (0, "replacement", handler, "append", without_links),
-    "reconciliation sees a missing link": (0, "reconcile: replacement", handler, "append", without_links),
+    "the link is not stored": (1, "replacement", handler, "append", without_links),
+    "reconciliation sees a missing link": (1, "reconcile: replacement", handler, "append", without_links),
 }
 
 
@@ -66,5 +71,9 @@ def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
     first, expected, owner, attribute, mutate = BUGS[name]
     with monkeypatch.context() as patch:
         patch.setattr(owner, attribute, mutate(getattr(owner, attribute)))
-        caught = next(s for s in range(first, first + 200) if any(v.startswith(expected) for v in violations(s)))
+        caught = next(
+            s
+            for s in range(first, first + 200)
+            if any(v.removeprefix("K42 ").startswith(expected) for v in violations(s))
+        )
     assert violations(caught) == []
