@@ -4,7 +4,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from orderwright.domain.values import Address, Money
+from orderwright.domain.values import Address, Money, Units
 
 LabelMediaType = Literal["application/pdf", "image/png", "image/svg+xml", "application/zpl"]
 Size = tuple[float, float, float]
@@ -53,6 +53,15 @@ class CustomsEntry(Struct, frozen=True, kw_only=True):
     hs_code: str
     origin_country: str
     unit_value: int = 0
+
+
+class ParcelDetails(Struct, frozen=True, kw_only=True):
+    """The weight, size and customs data that an operator entered for a parcel that shipped with `units`."""
+
+    units: tuple[Units, ...]
+    weight_g: int
+    size_cm: Size | None
+    customs: tuple[CustomsEntry, ...]
 
 
 class LabelDocument(Struct, frozen=True, kw_only=True):

@@ -64,11 +64,7 @@ class ResolveParcel(SettlingCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number, problem = self._parcel(view), self._problem(view)
-        if not (available := eligibility.claimable_units(view, number)):
-            raise CommandRefused(
-                f"all units of parcel {number} are already resolved (for example, refunded or reshipped) or "
-                "part of a return"
-            )
+        available = eligibility.require_claimable_units(view, number)
         if self.restock and problem is ParcelProblem.LOST:
             raise CommandRefused(
                 "lost goods cannot be restocked; repeat the request without the restock option. If the goods "
@@ -85,7 +81,8 @@ class ResolveParcel(SettlingCommand):
             at=context.now,
         )
         changes = on_returns(view, returns.Open(opened=claim, available=available))
-        if problem is not ParcelProblem.DAMAGED and by_line(claim.units) == available:  # ends the tracking
+        whole_parcel = by_line(claim.units) == eligibility.unclaimed_units(view, number)
+        if whole_parcel and problem is not ParcelProblem.DAMAGED:  # ends the tracking
             fate: fulfillments.Fate = "lost" if problem is ParcelProblem.LOST else "returned"
             changes = on_fulfillment(view, number, fulfillments.RecordUndelivered(fate=fate, at=context.now)) + changes
         changes = self._then_settle(view, changes, context)
@@ -170,8 +167,8 @@ class ResolveCancelledReplacement(SettlingCommand):
         if not (owed := eligibility.cancelled_replacement_units(view)):
             raise CommandRefused(
                 f"order {self.order_id} has nothing to refund or replace. Check that this is the ID of a "
-                "replacement order that was cancelled. If the cancellation is still in progress, try again "
-                "later"
+                "replacement order that was cancelled and did not ship. If the cancellation is still in progress, "
+                "try again later"
             )
         claim = returns.ClaimOpened(
             number=self._number(view),

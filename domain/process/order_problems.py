@@ -244,7 +244,8 @@ def _shortfall(view: OrderView) -> Iterator[Item]:
             key=key,
             tag=f"{format_money(amount)} short",
             problem=f"Goods shipped, but {format_money(amount)} was {cause}",
-            action="Recover the goods or the money, or accept the loss; then dismiss this item.",
+            action=_replacement_warning(view)
+            + "Recover the goods or the money, or accept the loss; then dismiss this item.",
             command=_command(view, "attention dismiss", f"{key} --reason ..."),
             amount=amount,
         )
@@ -258,10 +259,17 @@ def _disputes(view: OrderView) -> Iterator[Item]:
                 key=f"dispute-{number}",
                 tag="disputed",
                 problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
-                action="Respond at the payment provider before its deadline, then dismiss this item.",
+                action=_replacement_warning(view)
+                + "Respond at the payment provider before its deadline, then dismiss this item.",
                 command=_command(view, "attention dismiss", f"dispute-{number} --reason ..."),
                 amount=dispute.amount,
             )
+
+
+def _replacement_warning(view: OrderView) -> str:
+    """A replacement order has no payment of its own, so a dispute or refund does not stop it."""
+    names = ", ".join(shell_quote_id(s.replacement_id) for s in view.returns.settlements() if s.replacement_id)
+    return f"Hold any replacement order that has not shipped ({names}). " if names else ""
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:
@@ -274,8 +282,13 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
     lines = {line.number: line for line in require_placed(view).lines}
     refunded = earlier_refunds.refunded_by_line(view)
     credit = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
+    approved = {
+        n: item.reserved() for n, item in view.returns.by_number.items() if item.status is ReturnStatus.APPROVED
+    }
     for number, parcel in parcels.items():
-        unresolved = eligibility.claimable_units(view, number)
+        claimable = eligibility.claimable_units(view, number)
+        # A return that was approved while the parcel was in transit can wait for goods that the customer never got.
+        unresolved = eligibility.unclaimed_units(view, number) & sum(approved.values(), claimable)
         units = unresolved - refunded
         refunded -= unresolved
         value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
@@ -283,14 +296,20 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
             credit -= value
             continue
         options = " ".join(f"--line {line}:{quantity}" for line, quantity in sorted(units.items()))
-        refund = _command(view, "payments refund", f"{options} --reason {parcel.undelivered}")
+        action = "Reship it (orderwright parcels reship) or refund it."
+        command = _command(view, "payments refund", f"{options} --reason {parcel.undelivered}")
+        if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
+            action = f"Return {blocking[-1]} includes its goods. Cancel that return, then reship or refund the parcel."
+            command = _command(view, "returns cancel", str(blocking[-1]))
+        elif view.returns.link:
+            command = _command(view, "parcels refund", f"--parcel {number}")
         yield Item(
             kind=Kind.UNDELIVERED,
             key=f"parcel-{number}",
             tag=f"parcel {number} {parcel.undelivered}",
             problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
-            action="Reship it (orderwright parcels reship) or refund it.",
-            command=_command(view, "parcels refund", f"--parcel {number}") if view.returns.link else refund,
+            action=action,
+            command=command,
             amount=_money(view, value),
         )
 

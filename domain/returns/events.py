@@ -12,6 +12,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
 from orderwright.domain.returns.label import LabelEvent
+from orderwright.domain.shipping import ParcelDetails
 from orderwright.domain.values import Money, Units
 
 
@@ -190,16 +191,18 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
         return f"{format_money(self.amount)} credited for return {self.number} of order {decode_id(self.order_id)}"
 
 
-class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True):
+class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """This order was created as a free replacement for the goods in a return.
 
     `order_id` and `number` identify the return. `paid_order_id` is the original order, which the customer paid for.
+    `parcel_details` holds the label data of the earlier parcels, so that staff need not enter it again.
     """
 
     order_id: str
     number: int
     paid_order_id: str
     at: datetime
+    parcel_details: tuple[ParcelDetails, ...] = ()
 
     def summary(self) -> str:
         return f"replacement for return {self.number} of order {decode_id(self.order_id)}"

@@ -122,7 +122,7 @@ from orderwright.domain.returns import (
     ReturnRequested,
     ReturnSettled,
 )
-from orderwright.domain.shipping import CustomsEntry
+from orderwright.domain.shipping import CustomsEntry, ParcelDetails
 from orderwright.domain.stock import (
     AllocationReleased,
     BackorderWithdrawn,
@@ -190,6 +190,7 @@ __all__ = [
     "OrderPlaced",
     "OutcomeUnknown",
     "OutsideRefundApproved",
+    "ParcelDetails",
     "ParcelDetailsSet",
     "ParcelProblem",
     "ParcelSettled",

@@ -67,3 +67,9 @@ def test_a_return_that_is_cancelled_before_its_email_sends_nothing(stocked, inbo
     stocked.do(c.CancelReturn("o1", number=1))
     assert not inbox
     assert stocked.is_idle()
+
+
+def test_the_return_of_an_erased_customer_is_refunded_without_emails_or_problems(stocked, inbox, monkeypatch):
+    monkeypatch.setattr(stocked.world.key_store, "decrypt_person", lambda _person: None)
+    stocked.take_back("o1", None)
+    assert (stocked.amounts("refunds"), len(inbox), stocked.items(), list(stocked.store.runs())) == ([4000], 0, [], [])

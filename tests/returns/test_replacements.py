@@ -7,11 +7,12 @@ from msgspec import structs
 from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.application.commands import handler
 from orderwright.application.privacy.erasure import _blockers
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service, SettledElsewhere
-from orderwright.domain.outside import BuyLabel
-from tests.domain.examples import OSLO, an_order, eur
+from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Refused
+from tests.domain.examples import CUPS, OSLO, POT, an_order, eur
 
 RESHIP = c.ResolveParcel("o1", resolution="replace")
 
@@ -135,3 +136,78 @@ def test_an_imported_pickup_order_is_exchanged_at_its_store_and_refunded_by_the_
     effect = stocked.take_back("o1-R1", None)
     assert (effect.refunded, effect.owed) == (None, eur(3000))
     assert stocked.ledger("labels") == stocked.ledger("captures") == []
+
+
+@pytest.fixture
+def weighed(stocked, monkeypatch):
+    """Order `o1` is delivered, with a label for which staff entered the weight, size and customs data."""
+    call = stocked.world.call
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            stocked.world,
+            "call",
+            lambda request, *args, **options: (
+                Refused(code=LABEL_UNAVAILABLE) if isinstance(request, BuyLabel) else call(request, *args, **options)
+            ),
+        )
+        stocked.submit()
+    customs = [c.CustomsEntry(line=line, hs_code=f"69120{line}", origin_country="DE") for line in (1, 2)]
+    stocked.do(c.SetParcelDetails("o1", weight_g=2500, size_cm=(30, 20, 10.5), customs=customs))
+    stocked.ship()
+    return stocked
+
+
+def last_label(shop):
+    request, _ = shop.world.requests(BuyLabel)[-1]
+    return request.fulfillment_id, request.weight_g, request.size_cm, [item.hs_code for item in request.items]
+
+
+def test_reshipments_and_their_return_labels_reuse_the_entered_label_details(weighed):
+    details = 2500, (30, 20, 10.5), ["691201", "691202"]
+    for order_id in ("o1", "o1-R1"):
+        weighed.do(c.ResolveParcel(order_id, problem="returned", resolution="replace", restock=True))
+        assert last_label(weighed) == (f"{order_id}-R1+1", *details)
+        weighed.ship(f"{order_id}-R1")
+    weighed.do(c.CreateReturn("o1-R1-R1", label=True))
+    assert last_label(weighed) == ("o1-R1-R1:return:1", *details)
+
+
+@pytest.mark.parametrize(("lines", "skus", "codes"), [({1: 1}, {}, ["691201"]), (None, {2: "kettle"}, ["691201", ""])])
+def test_other_contents_reuse_only_the_customs_data_of_the_same_skus(weighed, lines, skus, codes):
+    weighed.receive("kettle", 1)
+    weighed.take_back("o1", lines, "replace", skus=skus)
+    assert last_label(weighed) == ("o1-R1+1", 0, None, codes)
+
+
+def test_a_cancelled_replacement_that_shipped_anyway_is_compensated_only_if_it_does_not_arrive(lost):
+    lost.do(RESHIP)
+    lost.do(c.CancelOrder("o1-R1"))
+    lost.do(c.ShipParcel("o1-R1", parcel=1, tracking="LATE"))
+    refund = c.ResolveCancelledReplacement("o1-R1", resolution="refund")
+    with pytest.raises(CommandRefused, match="nothing to refund"):
+        lost.do(refund)
+    lost.do(c.RecordDelivery("o1-R1", parcel=1, outcome="lost"))
+    assert lost.do(refund).effect.refunded == eur(4000)
+
+
+def test_a_refund_for_a_digital_product_does_not_prevent_a_reshipment(stocked):
+    stocked.submit(lines=(CUPS, replace(POT, digital=True)))
+    stocked.ship(outcome="lost")
+    stocked.do(c.RefundOrder("o1", amount=3000))
+    assert stocked.do(c.ResolveParcel("o1", resolution="replace", earlier_refunds="ignore")).applied
+
+
+def test_a_concurrent_refund_to_a_gift_card_prevents_the_reshipment(stocked, monkeypatch):
+    """The order has sent no email, so the refund is the first event of its process stream."""
+    stocked.submit(service=Service.PICK_UP, settled=(SettledElsewhere(by="gift card", amount=4499),))
+    stocked.do(c.MarkCollected("o1"))
+    assert stocked.view("o1").versions["process-o1"] == 0
+
+    def refund_first(*arguments):
+        monkeypatch.undo()
+        stocked.handler.execute(c.RefundOrder("o1"), actor="other")
+        return handler.read_views(*arguments)
+
+    monkeypatch.setattr(handler, "read_views", refund_first)
+    with pytest.raises(CommandRefused, match="already got money back"):
+        stocked.do(c.ResolveParcel("o1", problem="damaged", resolution="replace"))

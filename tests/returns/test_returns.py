@@ -6,8 +6,10 @@ from datetime import timedelta
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.commands.shop_changes import FlagShopChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
+from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_problems import order_items
 from tests.domain.examples import eur
 from tests.payments.scenario import Scenario
@@ -51,6 +53,39 @@ def test_each_parcel_has_its_own_window_which_staff_can_override(stocked):
     assert stocked.do(c.CreateReturn("o1", lines={2: 1}, override_window=True))
 
 
+@pytest.mark.parametrize("returned_earlier", [0, 1])
+def test_a_recent_parcel_does_not_reopen_the_window_of_an_older_one(stocked, returned_earlier):
+    stocked.submit()
+    stocked.ship(lines={1: 2})
+    if returned_earlier:
+        stocked.take_back("o1", {1: 1})
+    stocked.ship(outcome=None)
+    stocked.store.clock.advance(timedelta(days=31))
+    stocked.do(c.CreateReturn("o1", lines={1: 1}))
+    with pytest.raises(CommandRefused, match="has ended for order line 1"):
+        stocked.do(c.CreateReturn("o1", lines={1: 1}))
+
+
+def test_an_approved_return_does_not_hide_that_its_parcel_is_lost(stocked):
+    stocked.submit()
+    stocked.ship(outcome=None)
+    stocked.do(c.CreateReturn("o1"))
+    stocked.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    [item] = order_items(stocked.view("o1"))
+    assert (item.key, item.command) == ("parcel-1", "orderwright returns cancel o1 1")
+    stocked.do(c.CancelReturn("o1", number=1))
+    stocked.do(c.ResolveParcel("o1", resolution="refund"))
+    assert stocked.items() == []
+
+
+def test_a_missing_item_does_not_mark_the_parcel_of_a_return_as_lost(stocked):
+    stocked.submit()
+    stocked.ship(outcome=None)
+    stocked.do(c.CreateReturn("o1", lines={1: 3}))
+    stocked.do(c.ResolveParcel("o1", problem="lost", lines={2: 1}, resolution="refund"))
+    assert stocked.view("o1").fulfillments[1].under_way()
+
+
 @pytest.mark.parametrize("warehouse", ["north", "south"])
 def test_restocked_units_go_to_a_waiting_order_at_once(delivered, warehouse):
     delivered.submit("o2")
@@ -88,6 +123,23 @@ def test_an_earlier_refund_is_deducted_only_once(delivered):
     assert delivered.take_back("o1", {1: 1}, earlier_refunds="deduct").refunded is None
     assert delivered.take_back("o1", {1: 2}, earlier_refunds="deduct").refunded == eur(500)
     assert delivered.take_back("o1", {2: 1}).refunded == eur(3000)
+
+
+def test_a_refund_above_the_remaining_payment_says_how_to_settle(delivered):
+    delivered.do(c.RefundOrder("o1", amount=1000))
+    with pytest.raises(CommandRefused, match=r"only EUR 34\.99 .* 'deduct'"):
+        delivered.take_back("o1", None, earlier_refunds="ignore")
+
+
+@pytest.mark.parametrize("resolution", ["refund", "replace"])
+def test_a_refund_in_the_shop_must_be_acknowledged(stocked, resolution):
+    stocked.submit(settled=(SettledElsewhere(by="Shopify", amount=4499),), payment_token="", shop_order_id="1")
+    stocked.ship(outcome=None)
+    stocked.do(FlagShopChange("o1", change=ShopChange.CANCELLED))
+    for choice in (None, "deduct"):
+        with pytest.raises(CommandRefused, match="cancelled in the shop"):
+            stocked.do(c.ResolveParcel("o1", problem="lost", resolution=resolution, earlier_refunds=choice))
+    assert stocked.do(c.ResolveParcel("o1", problem="lost", resolution=resolution, earlier_refunds="ignore")).applied
 
 
 def test_the_share_of_a_gift_card_is_listed_as_money_owed(stocked):
@@ -148,3 +200,17 @@ def test_a_dispute_blocks_the_settlement(stripe, resolution):
     with pytest.raises(CommandRefused, match="refund"):
         settle(stripe, resolution, earlier_refunds="ignore")
     assert settle(stripe, earlier_refunds="deduct").effect.refunded is None
+
+
+@pytest.mark.parametrize("action", ["dispute", "stripe_refund"])
+def test_money_that_is_taken_back_after_an_exchange_names_the_replacement(stripe, action):
+    settle(stripe, "replace", skus={1: "sold-out"})
+    run_actions(stripe, f"{action}; poll")
+    assert "o1-R1" in order_items(stripe.shop.view("o1"))[0].action
+
+
+def test_a_failed_refund_at_stripe_that_staff_paid_another_way_is_an_earlier_refund(stripe):
+    run_actions(stripe, "stripe_refund 1000; poll; settle_refund failed; poll")
+    paid = c.SettleMoneyOwed("o1", item="external_refund-1000", note="bank transfer")
+    stripe.shop.handler.execute(paid, actor="staff")
+    assert settle(stripe, earlier_refunds="deduct").effect.refunded == eur(500)

@@ -6,6 +6,7 @@ If the customer later returns the same goods, these refunds can be deducted so t
 from collections import Counter
 
 from orderwright.domain.process.capture_amounts import value_not_cancelled
+from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
 from orderwright.domain.process.steps.refunds import refunded_units
@@ -23,7 +24,8 @@ def refunded_by_amount(view: OrderView) -> int:
     """Return the minor units that operators refunded without naming lines or shipping."""
     gateway = [r.amount() for r in view.payment.refunds.values() if not (r.units or r.shipping or r.automatic)]
     outside = [r.amount.amount for r in view.process.outside_refunds if not (r.units or r.shipping)]
-    return max(0, sum(gateway) + sum(outside) - sum(credit.deducted for credit in view.returns.credits))
+    repaid = view.process.settled.get("external_refund", 0)  # failed at the provider, then paid another way
+    return max(0, sum(gateway) + sum(outside) + repaid - sum(credit.deducted for credit in view.returns.credits))
 
 
 def refunded_at_provider(view: OrderView) -> int:
@@ -32,3 +34,9 @@ def refunded_at_provider(view: OrderView) -> int:
     automatic = sum(refund.amount() for refund in view.payment.refunds.values() if refund.automatic)
     excess = balance(view).received - view.payment.returned_credit(value.currency) - value.amount - automatic
     return max(0, unexplained_external_refunds(view, value.currency) - max(0, excess))
+
+
+def refunded_in_shop(view: OrderView) -> ShopChange | None:
+    """Return the latest imported change that suggests a refund in the shop. Its amount is not known."""
+    refunds = {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED}
+    return next((change for change, _ in reversed(view.process.shop_changes) if change in refunds), None)

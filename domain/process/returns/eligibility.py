@@ -7,6 +7,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Units, by_line
 
 
@@ -21,28 +22,53 @@ def shipped_units(view: OrderView) -> Counter[int]:
 
 def claimable_units(view: OrderView, parcel: int) -> Counter[int]:
     """Return the units of a shipped parcel that are in no claim or return."""
-    return _unclaimed(view, parcel) & _unreserved(view)
+    return unclaimed_units(view, parcel) & _unreserved(view)
+
+
+def require_claimable_units(view: OrderView, parcel: int) -> Counter[int]:
+    """Return `claimable_units`. Raises `CommandRefused` if there are none."""
+    if not (units := claimable_units(view, parcel)):
+        raise CommandRefused(
+            f"all units of parcel {parcel} are already resolved (for example, refunded or reshipped) or "
+            "part of a return; if the goods of a return will not arrive, cancel that return first"
+        )
+    return units
 
 
 def returnable_units(view: OrderView) -> Counter[int]:
     """Return the units that the customer can send back. Parcels in transit count, because tracking can lag."""
-    undelivered = [_unclaimed(view, number) for number, parcel in shipped_parcels(view).items() if parcel.undelivered]
+    undelivered = [
+        unclaimed_units(view, number) for number, parcel in shipped_parcels(view).items() if parcel.undelivered
+    ]
     return _unreserved(view) - sum(undelivered, Counter[int]())
 
 
 def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Counter[int]:
-    """Return the returnable units whose return window is open. Each parcel's window starts at its delivery."""
-    recent = [
-        _unclaimed(view, number)
-        for number, parcel in shipped_parcels(view).items()
-        if not parcel.undelivered and now - (parcel.delivered_at or now) <= window
-    ]
-    return returnable_units(view) & sum(recent, Counter[int]())
+    """Return the returnable units whose return window is open. Each parcel's window starts at its delivery.
+
+    An earlier return counts against the oldest parcels that it was allowed to come from.
+    """
+    parcels = [(p.delivered_at or now, n) for n, p in shipped_parcels(view).items() if not p.undelivered]
+    earlier = [(i.opened, i.reserved()) for i in view.returns.by_number.values()]
+    recent = Counter[int]()
+    for delivered_at, number in sorted(parcels):
+        units = unclaimed_units(view, number)
+        for opened, unassigned in earlier:
+            if isinstance(opened, ReturnRequested) and (opened.late or opened.at - delivered_at <= window):
+                taken = units & unassigned
+                units -= taken
+                unassigned.subtract(taken)
+        if now - delivered_at <= window:
+            recent += units
+    return returnable_units(view) & recent
 
 
 def cancelled_replacement_units(view: OrderView) -> Counter[int]:
-    """Return the cancelled units of a replacement order for which the customer has received nothing."""
-    return by_line(view.order.cancelled) - view.returns.claimed(None) if view.returns.link else Counter()
+    """Return the cancelled units of a replacement order that were neither compensated nor shipped anyway."""
+    if not view.returns.link:
+        return Counter()
+    shipped = [units for p in view.fulfillments.values() if p.sent_anyway and not p.undelivered for units in p.units]
+    return by_line(view.order.cancelled) - by_line(shipped) - view.returns.claimed(None)
 
 
 def origin_warehouse(view: OrderView, quantities: Counter[int]) -> str:
@@ -59,7 +85,8 @@ def units_of(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     return tuple(Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(quantities.items()))
 
 
-def _unclaimed(view: OrderView, parcel: int) -> Counter[int]:
+def unclaimed_units(view: OrderView, parcel: int) -> Counter[int]:
+    """Return the units of a parcel that are in no claim."""
     return by_line(view.fulfillments[parcel].units) - view.returns.claimed(parcel)
 
 

@@ -15,6 +15,7 @@ from orderwright.domain.order import PlaceOrder
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.order_view import OrderView, returns_stream
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
+from orderwright.domain.process.steps.label_requests import shipped_parcel_details
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.values import Money, OrderLine, by_line
 
@@ -65,7 +66,11 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
         letters=tuple(email for email in original.letters if email != "placed"),
     )
     link = ReplacementLinked(
-        order_id=view.order_id, number=settled.number, paid_order_id=view.paid_order_id(), at=settled.at
+        order_id=view.order_id,
+        number=settled.number,
+        paid_order_id=view.paid_order_id(),
+        parcel_details=shipped_parcel_details(view),
+        at=settled.at,
     )
     return (*on_order(new.view, PlaceOrder(placed=placed)), (returns_stream(order_id), (link,)))
 

@@ -15,11 +15,14 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
+from orderwright.domain.process import non_gateway_refunds
 from orderwright.domain.process.order_view import OrderView, extend, returns_stream
+from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.returns.earlier_refunds import (
     refunded_at_provider,
     refunded_by_amount,
     refunded_by_line,
+    refunded_in_shop,
 )
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import Replacement, place_replacement
@@ -93,9 +96,17 @@ def _covered_by_earlier_refunds(
 ) -> Counter[int]:
     """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
     units, amount = refunded_by_line(view) & quantities, _earlier_amount(paid)
+    in_shop = refunded_in_shop(paid)
+    if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
+        raise CommandRefused(
+            f"the order was {in_shop.label} in the shop, and Orderwright does not know the refunded amount. If the "
+            "shop refunded these goods, settle without a refund; otherwise choose 'ignore'",
+            field="earlier_refunds",
+        )
     if choice is None and (units or amount):
         found = [format_units(units_of(view, units))] if units else []
         found += [format_money(_money(paid, amount))] if amount else []
+        found += ["an unknown amount in the shop, which cannot be deducted"] if in_shop else []
         raise CommandRefused(
             f"the customer already got money back ({' and '.join(found)}); choose 'deduct' if that was for these "
             "goods, or 'ignore' if it was for something else",
@@ -124,7 +135,8 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
     amount = _earlier_amount(paid)
-    not_refunded = units_of(paid, shipped_units(paid) - refunds.refunded_units(paid))
+    fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
+    not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
     if not settled.units or (amount and amount >= refunds.price(paid, not_refunded)):
         raise CommandRefused(
             "these goods are already refunded, so they cannot be replaced for free; the customer must place a "
@@ -177,6 +189,11 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
             f"no payment was captured for {format_units(units_of(paid, unpaid))}, so there is nothing to "
             "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
             "off, settle without a refund"
+        )
+    if credit.amount.amount > (limit := refund_limit(paid) + non_gateway_refunds.refundable(paid)):
+        raise CommandRefused(
+            f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of the "
+            "payment is left; choose 'deduct' for earlier refunds, or withhold the difference as a fee"
         )
     return changes + refunds.approve_refund(
         paid,

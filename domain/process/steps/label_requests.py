@@ -10,7 +10,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.shipping import CustomsEntry, ParcelItem
+from orderwright.domain.shipping import CustomsEntry, ParcelDetails, ParcelItem
 from orderwright.domain.values import Money, OrderLine, Units
 
 
@@ -25,11 +25,22 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
     details: ParcelDetailsSet | None = None,
     is_return: bool = False,
 ) -> BuyLabel:
-    """Return the request for a parcel with these units. `address` is the version of the shipping address."""
+    """Return the request for a parcel with these units. `address` is the version of the shipping address.
+
+    A return or replacement reuses what staff entered for earlier parcels: the customs data of the same SKUs, and the
+    weight and size of a parcel with the same contents. `details` takes precedence.
+    """
     placed = require_placed(view)
     lines = {line.number: line for line in placed.lines}
-    entered = [parcel.details for parcel in view.fulfillments.values()] if is_return else [details]
-    customs = {entry.line: entry for source in entered if source for entry in source.customs}
+    weight_g, size_cm, customs = 0, None, dict[int, CustomsEntry]()
+    for earlier in shipped_parcel_details(view) if is_return else _inherited_details(view):
+        same_sku = {item.line for item in earlier.units if item.line in lines and lines[item.line].sku == item.sku}
+        customs |= {entry.line: entry for entry in earlier.customs if entry.line in same_sku}
+        if set(earlier.units) == set(units):
+            weight_g, size_cm = earlier.weight_g or weight_g, earlier.size_cm or size_cm
+    if details:
+        customs |= {entry.line: entry for entry in details.customs}
+        weight_g, size_cm = details.weight_g or weight_g, details.size_cm or size_cm
     currency, values = placed.total.currency, placed.customs_values()
     return BuyLabel(
         key=key,
@@ -44,10 +55,23 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
                 for item in units
             ]
         ),
-        weight_g=details.weight_g if details else 0,
-        size_cm=details.size_cm if details else None,
+        weight_g=weight_g,
+        size_cm=size_cm,
         is_return=is_return,
     )
+
+
+def shipped_parcel_details(view: OrderView) -> tuple[ParcelDetails, ...]:
+    """Return what staff entered for the shipped parcels of the orders that this one replaces, then for its own."""
+    return _inherited_details(view) + tuple(
+        ParcelDetails(units=parcel.units, weight_g=details.weight_g, size_cm=details.size_cm, customs=details.customs)
+        for parcel in view.fulfillments.values()
+        if parcel.handed_over and (details := parcel.details)
+    )
+
+
+def _inherited_details(view: OrderView) -> tuple[ParcelDetails, ...]:
+    return view.returns.link.parcel_details if view.returns.link else ()
 
 
 def _item(line: OrderLine, quantity: int, net: int, currency: str, customs: CustomsEntry | None) -> ParcelItem:

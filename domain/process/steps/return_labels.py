@@ -1,12 +1,10 @@
 """The step that buys a return shipping label, and asks the carrier to refund the label if the return is cancelled."""
 
 from orderwright.domain import outside, returns
-from orderwright.domain.fulfillment import ParcelDetailsSet
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, returns_stream
 from orderwright.domain.process.steps.context import Changes, Context, StepResult, external_call, unexpected_response
 from orderwright.domain.process.steps.label_requests import label_request
-from orderwright.domain.values import by_line
 
 
 def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -31,18 +29,9 @@ def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepRe
             warehouse=item.opened.warehouse,
             units=item.opened.units,
             address=call.address,
-            details=_entered_details(view, item),
             is_return=True,
         )
     return external_call(() if label.open else _record(view, call), request, call.at, context)
-
-
-def _entered_details(view: OrderView, item: returns.Return) -> ParcelDetailsSet | None:
-    """Return the weight and size that an operator entered for a shipped parcel with exactly the returned units."""
-    quantities = by_line(item.opened.units)
-    return next(
-        (p.details for p in view.fulfillments.values() if p.handed_over and by_line(p.units) == quantities), None
-    )
 
 
 def conclude_return_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:

@@ -67,6 +67,6 @@ def _quantities(name: str, view: OrderView, number: int) -> Counter[int]:
         case "resolve_parcel":
             if number not in eligibility.shipped_parcels(view):
                 raise CommandRefused(f"this order has no shipped parcel {number}")
-            return eligibility.claimable_units(view, number)
+            return eligibility.require_claimable_units(view, number)
         case _:
             return by_line(view.returns.require(number).opened.units)
