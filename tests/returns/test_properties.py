@@ -15,7 +15,7 @@ from orderwright.domain.values import by_line
 from tests.plugins.seeds import run_seed
 from tests.returns.histories import violations
 
-BATCH_SIZE = 30
+BATCH_SIZE = 25
 
 
 def constant(value):
