@@ -5,7 +5,8 @@ If an order was imported earlier and has since changed in the shop, it is flagge
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import UTC
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.shop_changes import FlagShopChange
@@ -13,6 +14,7 @@ from orderwright.application.imports.converted_batch import ConvertedBatch, Vali
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.intake.imported_orders import ImportedOrders, is_from_other_shop
 from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSettings, store_with_retries
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.ports.store import NO_STREAM
@@ -27,7 +29,10 @@ _OTHER_SHOP = FieldError(
     field="order_id", reason="belongs to another shop's order; import this shop with an --id-prefix"
 )
 _OTHER_TOTAL = FieldError(field="total", reason="differs from the total of the order that was imported earlier")
-_WITHOUT_PREFIX = FieldError(field="order_id", reason="was already imported without the prefix, and would ship twice")
+_OTHER_ID = (
+    "the order was already imported under another ID, which it keeps; use the same --id-prefix for every import "
+    "from a shop"
+)
 _STILL_ACTIVE = "the version imported earlier is still active; to stop it, use `orderwright orders hold`"
 
 
@@ -69,49 +74,24 @@ class Importer:
 
     def _store(self, batch: ConvertedBatch) -> list[Outcome]:
         unknown = self._flag_unsubmitted(batch)  # first, so that cancellations are flagged even if intake is closed
-        outcomes = self._accept(batch.valid)
+        outcomes = list(self.intake.accept([order.submission for order in batch.valid])) if batch.valid else []
         imported, _ = self._load(o.order_id for o in outcomes if o.order_id and not isinstance(o, Accepted))
         for index, order in enumerate(batch.valid):
-            if placed := imported.get(order.converted.order_id):
+            if placed := imported.get(outcomes[index].order_id or ""):
                 outcomes[index] = self._compare(order, placed, outcomes[index], batch.tally)
         for record, skipped in unknown:
             batch.warn_if_unshipped_items(record, skipped)
         return outcomes
 
-    def _accept(self, orders: Sequence[ValidOrder]) -> list[Outcome]:
-        repeated = self._imported_without_prefix(orders) if self.file.id_prefix else set()
-        new = [order.submission for order in orders if order.converted.order_id not in repeated]
-        outcomes = iter(self.intake.accept(new) if new else ())
-        return [
-            Refused(order_id=order_id, errors=(_WITHOUT_PREFIX,)) if order_id in repeated else next(outcomes)
-            for order_id in (order.converted.order_id for order in orders)
-        ]
-
-    def _imported_without_prefix(self, orders: Sequence[ValidOrder]) -> set[str]:
-        """Return the IDs of the orders that were already imported without the ID prefix.
-
-        This happens when a user adds `--id-prefix` only after some order numbers collided with another shop's.
-        """
-        by_number = {order.converted.order_id.removeprefix(self.file.id_prefix): order for order in orders}
-        imported, _ = self._load(by_number)
-        return {
-            converted.order_id
-            for number, (_, converted, submission) in by_number.items()
-            if (placed := imported.get(number))
-            and not _is_from_other_shop(converted, placed)
-            and placed.ordered_at == submission.ordered_at
-            and (placed.ordered_at or placed.total.amount == submission.total)  # an edit can change the total
-        }
-
     def _flag_unsubmitted(self, batch: ConvertedBatch) -> list[tuple[NumberedLine, ShopOrder]]:
         """Flag imported orders that are now skipped or do not add up. Return the other skipped orders."""
-        imported, closed = self._load(
-            [*(order.order_id for _, order in batch.skipped), *batch.mismatched, *batch.invalid]
-        )
+        earlier = ImportedOrders(self.handler.store, [order.shop_order_number for _, order in batch.skipped])
+        skipped = [(record, _with_stored_id(order, earlier)) for record, order in batch.skipped]
+        imported, closed = self._load([*(order.order_id for _, order in skipped), *batch.mismatched, *batch.invalid])
         unknown = []
-        for record, order in batch.skipped:
+        for record, order in skipped:
             placed = imported.get(order.order_id)
-            if placed is None or _is_from_other_shop(order, placed):
+            if placed is None or is_from_other_shop(order.shop_order_id, placed):
                 unknown.append((record, order))
             elif order.change and (order.order_id not in closed or order.change is ShopChange.CANCELLED):
                 self._flag(FlagShopChange(order.order_id, change=order.change), batch.tally)
@@ -126,8 +106,10 @@ class Importer:
         return unknown
 
     def _compare(self, order: ValidOrder, placed: OrderPlaced, outcome: Outcome, tally: Tally) -> Outcome:
-        submission, order_id = order.submission, order.converted.order_id
-        if _is_from_other_shop(order.converted, placed):
+        submission, order_id = order.submission, decode_id(placed.order_id)
+        if order_id != submission.order_id:
+            tally.warn(_OTHER_ID, order_id)
+        if is_from_other_shop(order.converted.shop_order_id, placed):
             return Refused(order_id=order_id, errors=(_OTHER_SHOP,))
         if submission.currency == placed.total.currency and submission.total != placed.total.amount:
             outcome = Refused(order_id=order_id, errors=(_OTHER_TOTAL,), is_known=True)
@@ -153,7 +135,7 @@ class Importer:
         return imported, closed
 
 
-def _is_from_other_shop(order: ShopOrder, placed: OrderPlaced) -> bool:
-    """Return whether both orders have an internal ID besides their number, and these IDs differ."""
-    ids = (order.shop_order_id, placed.shop_order_id)
-    return ids[0] != ids[1] and not order.order_id.endswith(ids)
+def _with_stored_id(order: ShopOrder, earlier: ImportedOrders) -> ShopOrder:
+    ordered_at = order.ordered_at and order.ordered_at.astimezone(UTC).replace(microsecond=0)  # as it is stored
+    order_id = earlier.stored_id(order.order_id, order.shop_order_number, order.shop_order_id, ordered_at)
+    return order if order_id == order.order_id else replace(order, order_id=order_id)

@@ -1,7 +1,7 @@
 """Read a file of Shopify or WooCommerce orders: single objects, arrays, JSON Lines or API responses."""
 
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime
+from datetime import UTC
 from pathlib import Path
 from typing import Any
 
@@ -35,7 +35,6 @@ class JsonFile(OrderFile):
         self, path: Path, shop: str, encoding: str | None, options: ImportOptions, groups: RecordGroups
     ) -> None:
         name, self._reader = READERS[shop]
-        self.id_prefix = options.id_prefix
         self.description = f"{name} orders (JSON)"
         self._options, self._groups = options, groups
         with path.open("rb") as file:
@@ -97,8 +96,8 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
 
 def _latest(record: bytes) -> dict[str, Any]:
     def updated_at(order: dict[str, Any]) -> float:
-        timestamp = parse_date(str(order.get("updated_at") or order.get("date_modified_gmt")), UTC)
-        return datetime.fromisoformat(timestamp).timestamp() if timestamp else 0
+        at = parse_date(str(order.get("updated_at") or order.get("date_modified_gmt")), UTC)
+        return at.timestamp() if at else 0
 
     versions: list[dict[str, Any]] = orjson.loads(record)
     return max(reversed(versions), key=updated_at)

@@ -7,7 +7,7 @@ import re
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import UTC, tzinfo
+from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
 from hashlib import sha256
 from typing import Any
@@ -49,6 +49,8 @@ class ShopOrder:
     Attributes:
         order_id: The order's ID in Orderwright, including any prefix.
         shop_order_id: The shop's internal ID, or the order number if the export has no other ID.
+        shop_order_number: The order ID without the prefix.
+        ordered_at: When the customer placed the order, if the export says so.
         order: The document to submit, or None if the order is skipped.
         skipped: Why the order must not be shipped, or None.
         warnings: The optional values that were omitted or shortened.
@@ -56,6 +58,8 @@ class ShopOrder:
 
     order_id: str
     shop_order_id: str = ""
+    shop_order_number: str = ""
+    ordered_at: datetime | None = None
     order: dict[str, Any] | None = field(default=None, repr=False)
     skipped: SkipReason | None = None
     warnings: tuple[str, ...] = ()
@@ -80,7 +84,7 @@ class ImportOptions:
 
 @dataclass(slots=True, kw_only=True)
 class Details:
-    """Everything about an exported order except its IDs, status and amounts."""
+    """Everything about an exported order except its IDs, date, status and amounts."""
 
     shop: str
     ship_to: Mapping[str, str]
@@ -90,8 +94,6 @@ class Details:
     email: str
     phone: str
     note: str
-    ordered_at: str
-    date_format: str = ""
     gift_message: str = ""
     channel: str = ""
     language: str = ""
@@ -101,6 +103,8 @@ class Details:
 class ExportedOrder(ABC):
     """One order in a shop's format. Each method may raise `CommandRefused`."""
 
+    date_format = ""
+
     @abstractmethod
     def number(self) -> str:
         """Return the order ID without a prefix."""
@@ -108,6 +112,9 @@ class ExportedOrder(ABC):
     def internal_id(self) -> str:
         """Return the ID in the shop's API, if it is known and is not the number."""
         return ""
+
+    @abstractmethod
+    def ordered_at(self) -> str: ...
 
     @abstractmethod
     def skip_reasons(self) -> set[SkipReason]: ...
@@ -129,20 +136,35 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
         shop_id, reasons = exported.internal_id() or number, exported.skip_reasons()
         if options.include_fulfilled and SkipReason.FULFILLED in reasons:
             reasons -= {SkipReason.FULFILLED, SkipReason.PARTIALLY_FULFILLED, SkipReason.OTHER_STATUS}
-        if blocking := reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons:
-            return ShopOrder(
-                order_id=order_id, shop_order_id=shop_id, skipped=min(blocking, key=list(SkipReason).index)
-            )
-        details, warnings = exported.details(), list[str]()
-        order = {
-            "order_id": order_id,
-            "shop_order_id": shop_id,
-            **_lines_and_amounts(exported.amounts(), details.shop + (UNPAID_SUFFIX if reasons else ""), options),
-            **_optional_fields(details, options, warnings),
-        }
+        blocking = reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons
+        date, order, warnings = exported.ordered_at(), None, list[str]()
+        ordered_at = parse_date(date, options.zone, exported.date_format) if date else None
+        if not blocking:
+            details = exported.details()
+            order = {
+                "order_id": order_id,
+                "shop_order_id": shop_id,
+                "shop_order_number": number,
+                **_lines_and_amounts(exported.amounts(), details.shop + (UNPAID_SUFFIX if reasons else ""), options),
+                **_optional_fields(details, options, warnings),
+            }
+            if ordered_at:
+                order["ordered_at"] = ordered_at.isoformat()
+            elif date:
+                warnings.append(
+                    "the order date is ambiguous or unreadable and was omitted; use ISO dates or set date_format"
+                )
     except CommandRefused as error:
         raise Refusal([FieldError(field=error.field or "order", reason=error.reason)], order_id=order_id) from error
-    return ShopOrder(order_id=order_id, shop_order_id=shop_id, order=order, warnings=tuple(warnings))
+    return ShopOrder(
+        order_id=order_id,
+        shop_order_id=shop_id,
+        shop_order_number=number,
+        ordered_at=ordered_at,
+        order=order,
+        skipped=min(blocking, key=list(SkipReason).index) if blocking else None,
+        warnings=tuple(warnings),
+    )
 
 
 def is_tip(line: ExportedLine) -> bool:
@@ -196,7 +218,6 @@ def _optional_fields(details: Details, options: ImportOptions, warnings: list[st
         "pickup_at": pickup and _pickup_store(method, options.stores, warnings),
         "email": _EMAIL.match(details.email) and details.email,
         "phone": not SCIENTIFIC_NOTATION.fullmatch(details.phone) and details.phone,
-        "ordered_at": details.ordered_at and parse_date(details.ordered_at, options.zone, details.date_format),
         "note": details.note[:1000],
         "gift_message": details.gift_message,
         "language": details.language,
@@ -206,7 +227,6 @@ def _optional_fields(details: Details, options: ImportOptions, warnings: list[st
     for name, warning in (
         ("email", "the email address is invalid and was omitted"),
         ("phone", "the phone number was rounded by a spreadsheet and was omitted"),
-        ("ordered_at", "the order date is ambiguous or unreadable and was omitted; use ISO dates or set date_format"),
     ):
         if not fields[name] and getattr(details, name):
             warnings.append(warning)

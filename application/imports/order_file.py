@@ -19,7 +19,6 @@ class OrderFile(ABC):
     """A reader for a file of orders. One process reads `records`. Forked processes may call the other methods."""
 
     description: str
-    id_prefix = ""
     warnings: tuple[str, ...] = ()
 
     @abstractmethod

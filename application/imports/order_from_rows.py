@@ -65,6 +65,7 @@ class TableOrder(ExportedOrder):
 
     def __init__(self, layout: Layout, rows: Sequence[Cells], *, encoding_guessed: bool = False) -> None:
         self._layout, self._mapping = layout, layout.mapping
+        self.date_format = layout.mapping.date_format
         self._rows = rows
         self._encoding_guessed = encoding_guessed
         self._currency = ""
@@ -83,6 +84,9 @@ class TableOrder(ExportedOrder):
     def internal_id(self) -> str:
         text = self._fields.get("shop_order_id", "").removesuffix(".0")
         return text if _INTACT_ID.fullmatch(text) else ""
+
+    def ordered_at(self) -> str:
+        return self._fields.get("ordered_at") or self._values("ordered_at")[0]
 
     def skip_reasons(self) -> set[SkipReason]:
         reasons: set[SkipReason | None] = set()
@@ -129,8 +133,6 @@ class TableOrder(ExportedOrder):
             phone=self._values("phone")[0],
             note=" ".join(dict.fromkeys(self._values("note"))),
             gift_message=" ".join(dict.fromkeys(self._values("gift_message"))),
-            ordered_at=field("ordered_at") or self._values("ordered_at")[0],
-            date_format=mapping.date_format,
             channel=self._values("channel")[0],
             language=field("language", ""),
             tags=self._values("tags")[0],

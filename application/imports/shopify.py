@@ -40,6 +40,9 @@ class ShopifyOrder(ExportedOrder):
     def internal_id(self) -> str:
         return self._order.text("id")
 
+    def ordered_at(self) -> str:
+        return self._order.text("created_at")
+
     def skip_reasons(self) -> set[SkipReason]:
         order = self._order
         order.require("financial_status")
@@ -95,7 +98,6 @@ class ShopifyOrder(ExportedOrder):
             email=order.text("email", "contact_email"),
             phone=ship_to.text("phone") or order.text("phone"),
             note=order.text("note"),
-            ordered_at=order.text("created_at"),
             language=order.text("customer_locale"),
             tags=order.text("tags"),
         )

@@ -35,7 +35,6 @@ class TableFile(OrderFile):
     def __init__(self, text: TextLines, mapping: TableMapping, options: ImportOptions, groups: RecordGroups) -> None:
         if isinstance(text, XlsxLines) and mapping.decimal == ",":  # numeric cells are read with a decimal point
             mapping = mapping.model_copy(update={"decimal": ""})
-        self.id_prefix = options.id_prefix
         self.description = f"{mapping.shop} orders ({'XLSX' if isinstance(text, XlsxLines) else 'CSV'})"
         self._text, self._options, self._groups = text, options, groups
         table = Table(text.path, mapping.columns())

@@ -97,15 +97,15 @@ def check_id(text: str, field: str) -> str:
     return text
 
 
-def parse_date(text: str, zone: tzinfo, date_format: str = "") -> str | None:
-    """Return an ISO 8601 timestamp, or None if the text is unreadable or ambiguous, such as `01/02/2026`."""
+def parse_date(text: str, zone: tzinfo, date_format: str = "") -> datetime | None:
+    """Return the time with its time zone, or None if the text is unreadable or ambiguous, such as `01/02/2026`."""
     try:
         at: datetime | None = datetime.fromisoformat(text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-"))
     except ValueError:
         at = _strptime(text, date_format) or _local_time(text, date_format)
     if at is None or not 1972 < at.year < 2099:
         return None
-    return (at if at.tzinfo else at.replace(tzinfo=zone)).isoformat()
+    return at if at.tzinfo else at.replace(tzinfo=zone)
 
 
 def _possible_numbers(text: str, decimal: str, field: str) -> set[Decimal]:

@@ -42,6 +42,10 @@ class WooCommerceOrder(ExportedOrder):
         self._order.require("id")
         return self._order.text("id")
 
+    def ordered_at(self) -> str:
+        utc = self._order.text("date_created_gmt")
+        return f"{utc.removesuffix('Z')}Z" if utc else self._order.text("date_created")
+
     def skip_reasons(self) -> set[SkipReason]:
         order = self._order
         order.require("status")
@@ -96,9 +100,6 @@ class WooCommerceOrder(ExportedOrder):
             email=billing.text("email"),
             phone=shipping.text("phone") or billing.text("phone"),
             note=_plain(order.text("customer_note")),
-            ordered_at=f"{utc.removesuffix('Z')}Z"
-            if (utc := order.text("date_created_gmt"))
-            else order.text("date_created"),
         )
 
     def _negative_fee_tax(self, currency: str) -> int:

@@ -11,11 +11,13 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
+from functools import partial
 from time import monotonic
 
 import structlog
 from msgspec.structs import replace
 
+from orderwright.application.intake.imported_orders import ImportedOrders, placement_command_id
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
@@ -125,6 +127,9 @@ class Intake:
             return [_rejection_from_error(batch[0], error)]
 
     def _accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
+        if numbers := [order.shop_order_number for order in batch if order.shop_order_number]:
+            imported = ImportedOrders(self._store, numbers)
+            batch = [self._with_stored_id(order, imported) for order in batch]
         for order in batch:
             self._validate_payment(order)
         keys_fetched_at = self._clock()
@@ -141,6 +146,25 @@ class Intake:
             self._outcome(order, placed, stored[placed.order_id], created)
             for order, placed in zip(batch, events, strict=True)
         ]
+
+    def _with_stored_id(self, order: OrderSubmission, imported: ImportedOrders) -> OrderSubmission:
+        """Give an imported order the ID of its first import, so that it counts as a resubmission."""
+        order_id = imported.stored_id(
+            order.order_id,
+            order.shop_order_number or "",
+            order.shop_order_id or "",
+            order.ordered_at,
+            partial(self._has_same_shipment, order),
+        )
+        return order if order_id == order.order_id else order.model_copy(update={"order_id": order_id})
+
+    def _has_same_shipment(self, order: OrderSubmission, placed: OrderPlaced) -> bool:
+        """Compare the goods and shipping address. If the stored address was erased, compare the SKUs and total."""
+        skus = {id_encoding.encode_id(line.sku) for line in order.lines}
+        if order.ship_to is None or skus != {line.sku for line in placed.lines}:  # avoids most key lookups
+            return False
+        hashed = self._hash_with_key_of(placed.person.owner, order)
+        return hashed == placed.content_hash if hashed else order.total == placed.total.amount
 
     def _validate_payment(self, order: OrderSubmission) -> None:
         """Reject a new order that cannot be charged. Exempt existing orders, so that resubmission stays idempotent."""
@@ -194,7 +218,7 @@ class Intake:
         view = OrderView(
             order_id=placed.order_id, order=orders.DECIDER.fold(events), versions={stream: NO_STREAM + len(events)}
         )
-        command = f"place:{placed.order_id}"
+        command = placement_command_id(placed)
         return AppendRequest(
             lock=placed.order_id,
             expected={stream: NO_STREAM},

@@ -174,6 +174,10 @@ class EventStore(EventReader, Protocol):
         """
         ...
 
+    def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
+        """Return the `OrderPlaced` events whose `shop_order_number` is one of these, oldest first."""
+        ...
+
     def now(self) -> datetime:
         """Return the database time, extrapolated from its last response with a monotonic clock."""
         ...

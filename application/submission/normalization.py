@@ -23,7 +23,17 @@ _NESTED_MODELS: Mapping[str, type[BaseModel]] = {
     "settled": Settled,
 }
 _VERBATIM_FIELDS = frozenset(
-    {"order_id", "customer_id", "line_id", "shop_order_id", "sku", "currency", "country", "shipping_policy"}
+    {
+        "order_id",
+        "customer_id",
+        "line_id",
+        "shop_order_id",
+        "shop_order_number",
+        "sku",
+        "currency",
+        "country",
+        "shipping_policy",
+    }
 )
 
 

@@ -238,6 +238,10 @@ class OrderSubmission(Part):
         Key | None,
         Field(description="An imported order's ID in the shop, for the shipments report.", examples=["6798481555755"]),
     ] = None
+    shop_order_number: Annotated[
+        Key | None,
+        Field(description="An imported order's `order_id` without a prefix, to detect duplicates.", examples=["#1051"]),
+    ] = None
     channel: Annotated[Label | None, Field(description="Sales channel.", examples=["web", "Amazon.de"])] = None
     tags: Annotated[tuple[Label, ...], Field(max_length=MAX_PARTS, description="Custom tags.")] = ()
     fields: Annotated[

@@ -25,7 +25,7 @@ from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import NO_ADDRESS, Address, Money, OrderLine
 
 _ADDRESS_SEPARATORS = re.compile(r"[\s,.]")
-_UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax", "shop_order_id"}
+_UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax", "shop_order_id", "shop_order_number"}
 """Fields that may differ in a resubmission. For example, a shop may start to send `shipping_tax` for older orders."""
 
 
@@ -56,6 +56,11 @@ def _shipment_hash(order: OrderSubmission) -> str:
     parts = (to.name, to.company, to.street, to.street2, to.city, to.postal_code, to.country) if to else ()
     address = _ADDRESS_SEPARATORS.sub("", normalize("NFC", "|".join([part or "" for part in parts])).casefold())
     return sha256(orjson.dumps([sorted(units.items()), address, order.service])).hexdigest()
+
+
+def canonical_number(number: str) -> str:
+    """Return a shop's order number as it is stored: without a leading `#` or zeros, which spreadsheets may drop."""
+    return number.lstrip("#0") or number
 
 
 def customer_identity(order: OrderSubmission) -> CustomerIdentity:
@@ -103,6 +108,7 @@ def to_placed(
         letters=optional_emails,
         amount_step=amount_step,
         shop_order_id=order.shop_order_id or "",
+        shop_order_number=canonical_number(order.shop_order_number or ""),
         pickup_at=order.pickup_at or "",
     )
 

@@ -139,6 +139,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     amount_step: int = 1
     pickup_at: str = ""
     shop_order_id: str = ""
+    shop_order_number: str = ""
 
     def round_down(self, amount: int) -> int:
         """Round a running total down to an amount that the gateway accepts."""

@@ -82,6 +82,10 @@ class PostgresStore(PostgresJobQueue):
         with self._connection() as connection:
             return decode_rows(connection.execute(_SQL["read_orders"], {"orders": list(set(order_ids))}, binary=True))
 
+    def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
+        with self._connection() as connection:
+            return decode_rows(connection.execute(_SQL["read_imported"], {"numbers": list(numbers)}, binary=True))
+
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:

@@ -326,7 +326,12 @@ SHAPES_3: dict[str, dict[str, Any]] = {
 }
 SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
 SHAPES_5: dict[str, dict[str, Any]] = {
-    "OrderPlaced": {**SHAPES_4["OrderPlaced"], "pickup_at?": "nonblank", "shop_order_id?": "nonblank"}
+    "OrderPlaced": {
+        **SHAPES_4["OrderPlaced"],
+        "pickup_at?": "nonblank",
+        "shop_order_id?": "nonblank",
+        "shop_order_number?": "nonblank",
+    }
 }
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5}
 META = {

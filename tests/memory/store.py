@@ -60,6 +60,10 @@ class MemoryStore(MemoryJobQueue):
         with self._changes.atomic():
             return self._log.read_orders(order_ids)
 
+    def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
+        events = self.read_all(after=0, limit=self.head(), category="order")
+        return [recorded for recorded in events if getattr(recorded.event, "shop_order_number", "") in numbers]
+
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:

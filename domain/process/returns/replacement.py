@@ -63,6 +63,7 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
         not_before=None,
         ordered_at=None,
         shop_order_id="",  # the shop must not record this shipment against the original order
+        shop_order_number="",
         letters=tuple(email for email in original.letters if email != "placed"),
     )
     link = ReplacementLinked(

@@ -27,6 +27,10 @@ FROM lock_and_read(%(keys)b::text[], %(streams)b::text[], %(after)b::integer[]) 
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at
 FROM events_of_streams(%(streams)b::text[], %(after)b::integer[]) AS e
 
+-- name: read_imported
+SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at
+FROM imported_orders(%(numbers)b::text[]) AS e
+
 -- name: read_orders
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at
 FROM events_of_orders(%(orders)b::text[]) AS e

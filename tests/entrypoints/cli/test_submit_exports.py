@@ -85,12 +85,15 @@ def test_another_shops_order_needs_a_prefix(submit):
     assert submit(shopify_order(id=77), "--id-prefix b-") == {"accepted": 1}
 
 
-def test_adding_a_prefix_does_not_import_an_order_again(submit):
-    submit(shopify_rows())
+@pytest.mark.parametrize(("first", "second"), [("", "b-"), ("a-", ""), ("a-", "b-")])
+def test_an_order_keeps_its_id_if_the_prefix_changes(operator, submit, first, second):
+    submit(shopify_rows(), f"--id-prefix={first}")
+    option = f"--id-prefix={second}"
     new = [row | {"Name": "#1052"} for row in shopify_rows({"Id": "78"})]
-    assert submit(shopify_rows() + new, "--id-prefix b-", code=4) == {"refused": 1, "accepted": 1}
-    edited = shopify_rows({"Shipping": "5.95", "Total": "50.95"})
-    assert submit(edited, "--id-prefix b-", code=1) == {"refused": 1}
+    assert submit(shopify_rows() + new, option) == {"already_known": 1, "accepted": 1}
+    assert submit(shopify_rows({"Shipping City": "York"}), option, code=1) == {"differing": 1, "flagged": 1}
+    assert submit(shopify_rows({"Cancelled at": "2026-01-01"}), option)["flagged"] == 1
+    assert {row["order_id"] for row in shipments(operator)} == {f"{second}#1052"}
 
 
 def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, submit, tmp_path):

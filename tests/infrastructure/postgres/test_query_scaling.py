@@ -23,7 +23,8 @@ HOLDER = LeaseOwner(id=1_000_000, epoch=7)
 BATCH_SIZE = 100
 GROW = (
     """INSERT INTO events (stream, version, type, schema, data, meta)
-    SELECT 'order-other' || n, 1, 'HoldPlaced', 1, '{}', '{}' FROM generate_series(1, %(others)s) AS n""",
+    SELECT 'order-other' || n, 1, 'OrderPlaced', 5, jsonb_build_object('shop_order_number', n), '{}'
+    FROM generate_series(1, %(others)s) AS n""",
     "INSERT INTO commands (id) SELECT 'other' || n FROM generate_series(1, %(others)s) AS n",
     """INSERT INTO step_runs (order_id, step, part, ordinal, state, holder, epoch, due_at, wake_at)
     SELECT 'other' || n, 'label', 0, 1, CASE n %% 2 WHEN 0 THEN 'running' ELSE 'ready' END, 1000000, 1, now(), now()
@@ -51,6 +52,10 @@ def read_streams(number: int) -> tuple[str, Mapping[str, Any]]:
 
 def read_orders(number: int) -> tuple[str, Mapping[str, Any]]:
     return "read_orders", {"orders": [f"mine{number}+{n}" for n in range(BATCH_SIZE)]}
+
+
+def read_imported(number: int) -> tuple[str, Mapping[str, Any]]:
+    return "read_imported", {"numbers": [f"mine{number}"]}
 
 
 def enqueue_run(number: int) -> tuple[str, Mapping[str, Any]]:
@@ -81,7 +86,9 @@ def claim_due(_: int) -> tuple[str, Mapping[str, Any]]:
     return "claim_due", {"limit": 1, "steps": list(Step), "holder": HOLDER.id, "ahead": timedelta(0)}
 
 
-@pytest.mark.parametrize("statement", [read_streams, read_orders, enqueue_run, complete_run, claim, claim_due])
+@pytest.mark.parametrize(
+    "statement", [read_streams, read_orders, read_imported, enqueue_run, complete_run, claim, claim_due]
+)
 def test_blocks_read_do_not_grow_with_table_size(
     connection: Connection, statement: Callable[[int], tuple[str, Mapping[str, Any]]]
 ) -> None:

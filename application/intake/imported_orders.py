@@ -1,0 +1,69 @@
+"""Recognize a shop's order that was already imported under another order ID, such as with another ID prefix.
+
+Two shops can use the same order number. The order must therefore also have the same order time, or the same goods and
+shipping address.
+"""
+
+from collections.abc import Callable, Iterable
+from datetime import datetime, timedelta
+
+from orderwright.application.ports.store import EventStore
+from orderwright.application.submission.to_event import canonical_number
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import OrderPlaced
+
+_DATE_TOLERANCE = timedelta(days=2)  # a file may lose the time of day, or be read in another time zone
+
+
+class ImportedOrders:
+    """The stored orders of all shops that have one of the given order numbers. The constructor runs one query."""
+
+    def __init__(self, store: EventStore, numbers: Iterable[str]) -> None:
+        self._by_number: dict[str, list[OrderPlaced]] = {}
+        wanted = list(set(map(canonical_number, numbers)))
+        for recorded in store.read_imported_orders(wanted) if wanted else ():
+            self._by_number.setdefault(recorded.event.shop_order_number, []).append(recorded.event)
+
+    def stored_id(
+        self,
+        order_id: str,
+        number: str,
+        shop_order_id: str,
+        ordered_at: datetime | None,
+        has_same_shipment: Callable[[OrderPlaced], bool] = lambda _: False,
+    ) -> str:
+        """Return the ID under which the order is already stored, or else `order_id`."""
+        candidates = {decode_id(p.order_id): p for p in self._by_number.get(canonical_number(number), ())}
+        if candidates.keys() <= {order_id}:
+            return order_id
+        for stored_id in sorted(candidates, key=order_id.__ne__):  # the submitted ID first
+            placed = candidates[stored_id]
+            gap = abs(ordered_at - placed.ordered_at) if ordered_at and placed.ordered_at else timedelta(0)
+            if gap > _DATE_TOLERANCE or is_from_other_shop(shop_order_id, placed):
+                continue
+            if (ordered_at == placed.ordered_at and _has_time_of_day(placed)) or has_same_shipment(placed):
+                return stored_id
+        return order_id
+
+
+def is_from_other_shop(shop_order_id: str, placed: OrderPlaced) -> bool:
+    """Return whether two orders with one number both have an internal ID in their shop, and these IDs differ."""
+    ids = {canonical_number(shop_order_id), canonical_number(placed.shop_order_id)}
+    return len(ids - {"", placed.shop_order_number or canonical_number(decode_id(placed.order_id))}) > 1
+
+
+def placement_command_id(placed: OrderPlaced) -> str:
+    """Return the command ID for storing a new order.
+
+    For an imported order, it does not depend on the ID prefix. The store therefore accepts only one of two concurrent
+    imports, and the other import finds the stored order when it retries.
+    """
+    if placed.shop_order_number and _has_time_of_day(placed):
+        return f"place:{placed.shop_order_number}:{placed.shop_order_id}:{placed.ordered_at}"
+    return f"place:{placed.order_id}"
+
+
+def _has_time_of_day(placed: OrderPlaced) -> bool:
+    """Return False if the order time may be only a date. Midnight in any time zone is a full quarter hour in UTC."""
+    at = placed.ordered_at
+    return at is not None and bool(at.second or at.minute % 15)
