@@ -1,5 +1,12 @@
 -- Looks up earlier imports of an order, so that a changed ID prefix does not ship the order again.
 
+-- An interrupted CREATE INDEX CONCURRENTLY leaves an invalid index, which IF NOT EXISTS does not rebuild.
+DO $$ BEGIN
+    IF NOT (SELECT indisvalid FROM pg_index WHERE indexrelid = 'events_by_shop_order_number'::regclass) THEN
+        REINDEX INDEX events_by_shop_order_number;
+    END IF;
+END $$;
+
 CREATE OR REPLACE FUNCTION imported_orders(numbers text[]) RETURNS TABLE (
     "position" bigint, stream text, version integer, type text, schema smallint, data text, meta text, recorded_at timestamptz
 ) LANGUAGE plpgsql STABLE SET enable_seqscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$

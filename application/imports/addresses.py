@@ -103,7 +103,7 @@ def _name_key(name: str) -> str:
 def _postal_code(text: str, country: str) -> str:
     if SCIENTIFIC_NOTATION.fullmatch(text):
         raise CommandRefused(
-            "the postal code was rounded by a spreadsheet; use the original export, or format the column as "
+            "was rounded by a spreadsheet; use the original export, or format the column as "
             "text and enter the code again",
             field="ship_to.postal_code",
         )

@@ -22,9 +22,7 @@ class JsonObject:
     def require(self, *keys: str) -> None:
         for key in keys:
             if not self.has(key):
-                raise CommandRefused(
-                    "this field is missing; export the order with all its fields", field=self._path + key
-                )
+                raise CommandRefused("is missing; export the order with all its fields", field=self._path + key)
 
     def text(self, *keys: str) -> str:
         """Return the first of these values that is not empty."""

@@ -112,6 +112,7 @@ def _problems(mapping: TableMapping) -> list[str]:
     rules = {
         "set order.order_id to one column": len(order.get("order_id", ())) == 1,
         "set line.quantity to one column": len(line.get("quantity", ())) == 1,
+        "fill in or remove each empty column name": all(column.name for column in mapping.columns()),
         "set line.sku or line.name": "sku" in line or "name" in line,
         "set either line.unit_price or line.amount": ("unit_price" in line) != ("amount" in line),
         'set order.currency, or currency = "EUR" at the top of the file': "currency" in order or mapping.currency,

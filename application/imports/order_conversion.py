@@ -25,6 +25,9 @@ from orderwright.domain.process.shop_changes import UNPAID_SUFFIX
 
 _EMAIL = re.compile(EMAIL_PATTERN)
 _PICKUP = re.compile(r"(local|store|curbside)[ _-]pick[ -]?up|pick[ -]?up in[ -]store|^pick[ -]?up$|^(selbst)?abholung")
+_CARRIER_PICKUP = re.compile(
+    r"point|locker|parcel|paket|packstation|post ?(office|filiale)|\b(dhl|dpd|gls|ups|fedex)\b"
+)
 _EXPRESS = re.compile(r"\bexpress|expedited|overnight|(next|same|second|2nd)[ -]?day")
 _TIP_NAMES = frozenset({"tip", "trinkgeld", "pourboire", "propina", "mancia", "fooi", "gorjeta"})
 
@@ -210,7 +213,7 @@ def _sku_from_name(name: str) -> str:
 
 def _optional_fields(details: Details, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:
     method = details.shipping_method.lower()
-    pickup = details.pickup or _PICKUP.search(method)
+    pickup = details.pickup or (_PICKUP.search(method) and not (details.ship_to and _CARRIER_PICKUP.search(method)))
     fields = {
         "ship_to": billing_address(details.ship_to) if pickup else shipping_address(details.ship_to),
         "bill_to": details.bill_to != details.ship_to and billing_address(details.bill_to),

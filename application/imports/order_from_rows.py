@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any
+from unicodedata import normalize
 
 from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.mapping import TableMapping
@@ -27,6 +28,7 @@ _OTHER_STATUSES = {
     "refunded": SkipReason.REFUNDED,
     "*": SkipReason.OTHER_STATUS,
 }
+_EMPTY_IN_ALL_ROWS = "is empty in every row of this order; check that no rows are missing from the file"
 _MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags"})
 _WINDOWS_1252_COUNTRIES = re.compile(
     "A[DRTU]|B[EOR]|C[AHLOR]|D[EKO]|E[CS]|F[IOR]|G[BT]|I[EST]|L[IU]|M[CX]|N[LOZ]|P[AERTY]|SE|U[SY]|ZA"
@@ -74,7 +76,8 @@ class TableOrder(ExportedOrder):
         for row in rows[1:]:
             for index in layout.order_columns:
                 if row[index] and row[index] != merged[index]:
-                    self._conflict = index if merged[index] else self._conflict
+                    if merged[index] and normalize("NFC", row[index]) != normalize("NFC", merged[index]):
+                        self._conflict = index
                     merged[index] = row[index]
         self._fields = _texts(merged, layout.order)
 
@@ -93,11 +96,7 @@ class TableOrder(ExportedOrder):
         for index, rules in self._layout.statuses.items():
             values = [row[index].casefold() for row in self._rows if row[index]]
             if not values and "" not in rules:
-                raise CommandRefused(
-                    "a value is required, but none of this order's rows has one; check that no rows are missing "
-                    "from the file",
-                    field=self._layout.names[index],
-                )
+                raise CommandRefused(_EMPTY_IN_ALL_ROWS, field=self._layout.names[index])
             for value in values or [""]:
                 reasons.add(rules.get(value, rules["*"]))
         if re.search("[1-9]", self._fields.get("refunded", "")):
@@ -117,7 +116,7 @@ class TableOrder(ExportedOrder):
         if self._conflict is not None:
             advice = "check for two orders with one ID, or move this column to the mapping's [line] section"
             raise CommandRefused(
-                f"the order's rows have different values in this column; {advice}", field=layout.names[self._conflict]
+                f"has different values in the order's rows; {advice}", field=layout.names[self._conflict]
             )
         ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
         if self._encoding_guessed:
@@ -142,11 +141,7 @@ class TableOrder(ExportedOrder):
         layout, mapping, order, column = self._layout, self._mapping, self._order, self._layout.order.get
         self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
         if self._fields.get("total") == "":
-            raise CommandRefused(
-                "a value is required, but none of this order's rows has one; check that no rows are missing "
-                "from the file",
-                field=mapping.order["total"][0],
-            )
+            raise CommandRefused(_EMPTY_IN_ALL_ROWS, field=mapping.order["total"][0])
         if self._sum(order, column("outstanding")) < 0:
             raise TotalMismatch(
                 "is negative, so items may have been removed in the shop; check the rows and set it to 0",
@@ -188,14 +183,14 @@ class TableOrder(ExportedOrder):
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
             advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
             raise CommandRefused(
-                f"a row without an order ID follows this order and may belong to it; {advice}",
+                f"is empty in a row that follows this order and may belong to it; {advice}",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
             return list(dict.fromkeys(map(tuple, rows)))
         if not has_total and len(set(map(tuple, rows))) < len(rows):
             raise CommandRefused(
-                "the order has identical rows, which may be duplicates; remove or merge them. If the rows are "
+                "has identical rows, which may be duplicates; remove or merge them. If the rows are "
                 "correct, name the column for `order.total` or `line.line_id` in the mapping file"
             )
         return rows
@@ -210,9 +205,7 @@ class TableOrder(ExportedOrder):
                 if any(cells.values()):
                     lines[key] = self._line(row, cells, discount)
             elif cells.get("amount") or cells.get("unit_price"):
-                raise CommandRefused(
-                    "two different rows have the same line ID; remove the outdated row", field="line_id"
-                )
+                raise CommandRefused("is the same in two different rows; remove the outdated row", field="line_id")
             else:  # a row for a further promotion of the same line
                 lines[key].amount -= discount
                 lines[key].discount += discount
@@ -223,7 +216,7 @@ class TableOrder(ExportedOrder):
         quantity = parse_quantity(cells["quantity"], names["quantity"][0], self._mapping.decimal)
         if quantity and not (cells.get("amount") or cells.get("unit_price")):
             raise CommandRefused(
-                "the price is empty; write 0 for a free item", field=(names.get("amount") or names["unit_price"])[0]
+                "is empty; write 0 for a free item", field=(names.get("amount") or names["unit_price"])[0]
             )
         return ExportedLine(
             sku=check_id(cells.get("sku", ""), "sku"),
@@ -259,7 +252,7 @@ class TableOrder(ExportedOrder):
         country = billing_address(ship_to).get("country", "")
         if not "".join(ship_to.values()).isascii() and not _WINDOWS_1252_COUNTRIES.fullmatch(country):
             advice = "pass the file's encoding, such as --encoding cp1252, cp1250 or cp932"
-            raise CommandRefused(f"the file is not UTF-8, so the address may be misread; {advice}", field="ship_to")
+            raise CommandRefused(f"may be misread, because the file is not UTF-8; {advice}", field="ship_to")
 
 
 def _texts(row: Cells, fields: Mapping[str, list[int]]) -> dict[str, str]:

@@ -9,7 +9,7 @@ import orjson
 
 from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.mapping import TableMapping
-from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, convert
+from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.intake.submit_report import RejectedLine
@@ -42,9 +42,12 @@ class TableFile(OrderFile):
             self._layout = Layout(mapping, self._header.indexes)
             groups.load(self._keyed(rows, table))
         self.warnings = tuple(table.warnings)
-        if not mapping.require and "fulfilled" not in mapping.skip:
+        if not mapping.require and set(mapping.skip.get(SkipReason.FULFILLED, ())) <= set(mapping.optional):
             self.warnings += (
-                "no column says which orders have shipped; remove shipped orders from the file, or they ship again",
+                (
+                    "the file may not say which orders have shipped; remove the orders that you shipped without "
+                    "Orderwright, or they ship again"
+                ),
             )
 
     def records(self) -> Iterator[NumberedLine]:

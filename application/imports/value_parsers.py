@@ -54,7 +54,7 @@ def parse_amount(text: str, currency: str, field: str, decimal: str = "", quanti
     unit = match[2] or match[5] or currency
     named = _SYMBOLS.get(unit, unit)
     if named != currency and (named in EXPONENTS or ("$" in unit and currency in _SYMBOLS.values())):
-        raise CommandRefused(f"the amount is in {named}, but the order is in {currency}", field=field)
+        raise CommandRefused(f"is in {named}, but the order is in {currency}", field=field)
     exponent = EXPONENTS[currency]
     candidates = _possible_numbers(match[4], decimal, field)
     if len(candidates) > 1 and exponent == 2:
@@ -91,9 +91,7 @@ def check_id(text: str, field: str) -> str:
     """Reject an ID that a spreadsheet has rewritten, because it would name another order or product."""
     if text[:1].isdigit() and (SCIENTIFIC_NOTATION.fullmatch(text) or _FORMATTED_ID.fullmatch(text)):
         advice = "submit the original export, or import that column as text"
-        raise CommandRefused(
-            f"the value was reformatted as a number by a spreadsheet ({text[-12:]}); {advice}", field=field
-        )
+        raise CommandRefused(f"was reformatted as a number by a spreadsheet ({text[-12:]}); {advice}", field=field)
     return text
 
 
@@ -119,7 +117,9 @@ def _possible_numbers(text: str, decimal: str, field: str) -> set[Decimal]:
 
 
 def _local_time(text: str, date_format: str) -> datetime | None:
-    if (match := _DATE_AND_TIME.fullmatch(text)) and (day := _local_day(match[1], date_format)):
+    if (match := _DATE_AND_TIME.fullmatch(text)) and (
+        day := _local_day(match[1], re.split(",? %[HI]", date_format)[0])
+    ):
         hour = int(match[2] or 0)
         if match[4]:
             hour = hour % 12 + (12 if match[4] == "PM" else 0)
@@ -132,6 +132,9 @@ def _local_time(text: str, date_format: str) -> datetime | None:
 def _local_day(text: str, date_format: str) -> datetime | None:
     if day := _strptime(text, date_format):
         return day
+    swapped = re.sub("%[dm]", lambda match: "%m" if match[0] == "%d" else "%d", date_format)
+    if _strptime(text, swapped):  # the file contradicts date_format, so the user must get a warning
+        return None
     days = {_strptime(text, candidate) for candidate in (*_DATE_FORMATS, *_DATE_FORMATS_WITH_NAMES)} - {None}
     return days.pop() if len(days) == 1 else None
 

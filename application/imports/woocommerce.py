@@ -61,6 +61,8 @@ class WooCommerceOrder(ExportedOrder):
     def amounts(self) -> ExportedAmounts:
         order = self._order
         order.require("total", "line_items")
+        if order.has("total_shipping") and not order.has("shipping_total"):
+            raise CommandRefused("is from WooCommerce's legacy API; export it from /wp-json/wc/v3/orders")
         currency = parse_currency(order.text("currency"))
         # Gift card plugins subtract the redeemed amount from the total.
         gift_cards = order.children("gift_cards") + order.children("pw_gift_cards_redeemed")
@@ -86,8 +88,7 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         if order.text("parent_id") not in {"", "0"}:
             raise CommandRefused(
-                "this order has a parent order and may repeat that order's items; to ship it anyway, set "
-                "`parent_id` to 0",
+                "names a parent order, whose items this order may repeat; to ship this order anyway, set it to 0",
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")

@@ -80,6 +80,8 @@ class OrderFileOptions:
         if self.mapping or (self.shop or (path and detect_format(path, self.encoding))) not in {None, "orderwright"}:
             return True
         if self.id_prefix or self.sku_from_name or self.include_unpaid:
+            if path and not path.stat().st_size:
+                raise Usage(f"{path} is empty; export the orders again")
             raise Usage(
                 "--id-prefix, --sku-from-name and --include-unpaid apply only to files exported from a shop "
                 "platform such as Shopify; name the platform with --from"

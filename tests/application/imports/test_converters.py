@@ -161,7 +161,38 @@ def test_doubtful_amounts_are_rejected(text):
 
 def test_ambiguous_dates_are_not_guessed():
     assert parse_date("01/02/2026", UTC) is None
-    assert parse_date("01/02/2026 1:05 PM", UTC, "%d/%m/%Y") == "2026-02-01T13:05:00+00:00"
+    assert parse_date("01/02/2026 1:05 PM", UTC, "%d/%m/%Y").isoformat() == "2026-02-01T13:05:00+00:00"
+    assert parse_date("01/02/2026 13:05", UTC, "%d/%m/%Y %H:%M:%S").month == 2
+    assert parse_date("03/14/2026", UTC, "%d/%m/%Y") is None
+
+
+@pytest.mark.parametrize(
+    ("method", "service"),
+    [("Abholung im Laden", "pick-up"), ("Abholung im Paketshop", None), ("Local pickup point", None)],
+)
+def test_delivery_to_a_carriers_pickup_point_is_not_store_pickup(method, service):
+    assert from_shopify_csv(shopify_rows({"Shipping Method": method})).order.get("service") == service
+
+
+@pytest.mark.parametrize(("status", "skipped"), [("", None), ("Delivered to Buyer", "fulfilled")])
+def test_amazon_orders_that_have_shipped_are_skipped(status, skipped):
+    assert from_amazon([sample_rows("amazon.txt")[0] | {"shipment-status": status}]).skipped == skipped
+
+
+def test_an_amazon_promotion_may_have_its_own_row_and_cover_the_whole_price():
+    row = sample_rows("amazon.txt")[0] | {"currency": "EUR", "item-tax": "0.21", "item-promotion-discount": "-1.00"}
+    empty = dict.fromkeys(("quantity-purchased", "item-price", "item-tax", "shipping-price"), "")
+    assert from_amazon([row, row | empty | {"item-promotion-discount": "-0.29"}]).order["total"] == 199
+
+
+def test_woocommerces_legacy_api_is_named_as_the_cause():
+    with pytest.raises(Refusal, match="legacy API"):
+        from_woocommerce(woocommerce_order(shipping_total=None, total_shipping="10.00"))
+
+
+def test_rows_may_differ_in_unicode_normalization():
+    first, second = shopify_rows({"Shipping City": "K\u00f6ln"})
+    assert from_shopify_csv([first, second | {"Shipping City": "Ko\u0308ln"}]).order
 
 
 @pytest.mark.parametrize(
