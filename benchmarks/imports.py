@@ -35,7 +35,8 @@ def write_files(stem: Path, rows: int) -> int:
         for number in range(orders):
             name, email = f"#{number}", f"customer{number % 1000}@example.com"
             writer.writerows((row | {"Name": name, "Email": email}).values() for row in groups[number % 3])
-            print(json.dumps(documents[number % 3] | {"order_id": name, "email": email}), file=lines)
+            changes = {"order_id": name, "shop_order_number": name, "email": email}
+            print(json.dumps(documents[number % 3] | changes), file=lines)
     return orders
 
 

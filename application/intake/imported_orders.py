@@ -12,8 +12,6 @@ from orderwright.application.submission.to_event import canonical_number
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 
-_DATE_TOLERANCE = timedelta(days=2)  # a file may lose the time of day, or be read in another time zone
-
 
 class ImportedOrders:
     """The stored orders of all shops that have one of the given order numbers. The constructor runs one query."""
@@ -38,10 +36,9 @@ class ImportedOrders:
             return order_id
         for stored_id in sorted(candidates, key=order_id.__ne__):  # the submitted ID first
             placed = candidates[stored_id]
-            gap = abs(ordered_at - placed.ordered_at) if ordered_at and placed.ordered_at else timedelta(0)
-            if gap > _DATE_TOLERANCE or is_from_other_shop(shop_order_id, placed):
+            if _times_conflict(ordered_at, placed.ordered_at) or is_from_other_shop(shop_order_id, placed):
                 continue
-            if (ordered_at == placed.ordered_at and _has_time_of_day(placed)) or has_same_shipment(placed):
+            if (ordered_at == placed.ordered_at and _has_time_of_day(ordered_at)) or has_same_shipment(placed):
                 return stored_id
         return order_id
 
@@ -58,12 +55,20 @@ def placement_command_id(placed: OrderPlaced) -> str:
     For an imported order, it does not depend on the ID prefix. The store therefore accepts only one of two concurrent
     imports, and the other import finds the stored order when it retries.
     """
-    if placed.shop_order_number and _has_time_of_day(placed):
+    if placed.shop_order_number and _has_time_of_day(placed.ordered_at):
         return f"place:{placed.shop_order_number}:{placed.shop_order_id}:{placed.ordered_at}"
     return f"place:{placed.order_id}"
 
 
-def _has_time_of_day(placed: OrderPlaced) -> bool:
+def _times_conflict(first: datetime | None, second: datetime | None) -> bool:
+    """Return whether the times differ by more than another time zone, lost seconds or a lost time of day explain."""
+    if first is None or second is None:
+        return False
+    if _has_time_of_day(first) and _has_time_of_day(second) and (first.minute - second.minute) % 15:
+        return True
+    return abs(first - second) >= timedelta(days=1)
+
+
+def _has_time_of_day(at: datetime | None) -> bool:
     """Return False if the order time may be only a date. Midnight in any time zone is a full quarter hour in UTC."""
-    at = placed.ordered_at
     return at is not None and bool(at.second or at.minute % 15)

@@ -35,6 +35,7 @@ def submit(store, prefix, changes=(), **options):
         ({}, {}),
         ({}, ELSEWHERE),
         ({}, MIDNIGHT),
+        ({}, {"ordered_at": "2026-01-05T10:11:00+05:30"}),
         (UNDATED, UNDATED),
         (PICKUP, PICKUP),
         ({"shop_order_id": "6798481555755"}, {}),
@@ -51,7 +52,8 @@ def test_the_same_order_is_stored_once(store, first, second):
     ("first", "second"),
     [
         ({}, ELSEWHERE | {"ordered_at": "2026-01-05T10:11:13Z"}),
-        ({}, {"ordered_at": "2026-01-09T10:11:12Z"}),
+        ({}, {"ordered_at": "2026-01-06T10:11:12Z"}),
+        ({}, {"ordered_at": "2026-01-05T10:20:12Z"}),
         (MIDNIGHT, MIDNIGHT | ELSEWHERE),
         (UNDATED, UNDATED | ELSEWHERE),
         (MIDNIGHT | PICKUP, MIDNIGHT | PICKUP),
