@@ -79,7 +79,10 @@ class BulkOptions:
         return parse_ids(self.selection)
 
     def command(self, verb: str, processed: int) -> str:
-        """Return the shell command that resumes an interrupted action."""
+        """Return the shell command that resumes an interrupted action.
+
+        `processed` excludes skipped dead letters, because they still match and count toward the new limit.
+        """
         arguments = ["orderwright", "dlq", verb, "--all-matching", *self.selection, "--reason", self.reason]
         arguments += ["--rate", self.rate_text] if self.rate_text else []
         arguments += ["--limit", str(self.limit - processed)] if self.limit else []
@@ -202,7 +205,7 @@ def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress")
         cli.echo(f"... and {tally.not_done - MAX_SHOWN} more dead letters skipped")
     cli.echo(f"{verb}: {tally.done} of {tally.total} dead letters processed, {tally.not_done} skipped")
     if tally.stopped:
-        cli.echo(f"interrupted; to resume: {options.command(verb, tally.done + tally.not_done)}")
+        cli.echo(f"interrupted; to resume: {options.command(verb, tally.done)}")
         return INTERRUPTED
     if tally.not_done:
         return PARTIAL if tally.done else FAILED

@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import json
+import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -15,6 +16,7 @@ from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.entrypoints.cli.dlq_bulk import parse_rate
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.cli.signals import Stopper
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
@@ -162,6 +164,18 @@ def test_bulk_actions_honor_filters_and_dry_run(dlq: DlqCli) -> None:
     back = dlq.call("restore", "--all-matching", "--limit", "5", "--reason", "not these", "--yes")
     assert "restore: 5 of 5 dead letters processed" in back.stderr
     assert len(dlq.data("list", "state=discarded")) == 15
+
+
+@pytest.mark.parametrize(("first_origin", "retried"), [("ow_orders", [4, 3, 2, 1]), ("elsewhere", [4, 3, 2])])
+def test_a_resumed_action_ends_at_the_original_limit(dlq: DlqCli, monkeypatch, first_origin, retried) -> None:
+    for number in range(6):
+        dlq.add_message(b"{%d" % number, origin="ow_orders" if number else first_origin)
+    interrupts = iter([False, False, True])
+    monkeypatch.setattr(Stopper, "wait", lambda *_: next(interrupts, False))
+    result = dlq.call("retry", "--all-matching", "--limit", "4", "--rate", "1/s", "--reason", "fixed", "--yes")
+    assert result.exit_code == 130
+    dlq.call(*shlex.split(result.stderr.partition("to resume: orderwright dlq ")[2]), "--yes")
+    assert [row["id"] for row in dlq.data("list", "state=retried")] == retried
 
 
 def test_partial_success_exits_with_code_4(dlq: DlqCli) -> None:
