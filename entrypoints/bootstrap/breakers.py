@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from contextlib import ExitStack
 from datetime import datetime
+from threading import Lock
 
 from orderwright.application.breakers.model import BreakerStore
 from orderwright.application.breakers.operator_actions import BreakerControl
@@ -26,6 +27,7 @@ class BreakerFactory:
         self._storage = storage
         self._live = live
         self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
         self._pool: Database | None = None
 
     def breakers(self, process_type: str) -> SharedBreakers:
@@ -58,7 +60,8 @@ class BreakerFactory:
 
     def _database(self) -> Database:
         """Return a dedicated connection pool, so that recording a call never waits for an append."""
-        if self._pool is None:
-            self._pool = Database(self._storage.migrated_dsn(), application="orderwright breakers", size=2)
-            self._exit_stack.callback(self._pool.close)
+        with self._lock:
+            if self._pool is None:
+                self._pool = Database(self._storage.migrated_dsn(), application="orderwright breakers", size=2)
+                self._exit_stack.callback(self._pool.close)
         return self._pool

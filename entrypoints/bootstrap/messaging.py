@@ -2,6 +2,7 @@
 
 from contextlib import ExitStack, suppress
 from dataclasses import replace
+from threading import Lock
 from typing import TYPE_CHECKING
 
 from orderwright.application.engine.wakeups import SendWakeUps, best_effort
@@ -23,6 +24,7 @@ class Messaging:
         self._settings = settings
         self._storage = storage
         self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
         self._wake_ups: WakeUps | None = None
 
     def broker(self) -> "Broker":
@@ -57,13 +59,14 @@ class Messaging:
 
     def wake_ups(self) -> WakeUps:
         """Return the shared wake-up publisher."""
-        if self._wake_ups is None:
-            broker = self.broker()  # not durable: a lost wake-up only causes a delay
-            publisher = replace(broker, settings=replace(broker.settings, durable=False)).publisher()
-            self._exit_stack.callback(publisher.close)
-            with suppress(BrokerUnavailable):
-                publisher.declare([*QUEUES, DEAD_QUEUE])
-            self._wake_ups = WakeUps(publisher)
+        with self._lock:
+            if self._wake_ups is None:
+                broker = self.broker()  # not durable: a lost wake-up only causes a delay
+                publisher = replace(broker, settings=replace(broker.settings, durable=False)).publisher()
+                self._exit_stack.callback(publisher.close)
+                with suppress(BrokerUnavailable):
+                    publisher.declare([*QUEUES, DEAD_QUEUE])
+                self._wake_ups = WakeUps(publisher)
         return self._wake_ups
 
     def wakeup_sender(self) -> SendWakeUps:

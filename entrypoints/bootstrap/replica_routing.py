@@ -1,6 +1,7 @@
 """Route read model queries to the read replica, or to the primary if the replica is missing or lagging."""
 
 from collections.abc import Callable, Sequence
+from threading import Lock
 from typing import TYPE_CHECKING, TypeVar
 
 import structlog
@@ -26,6 +27,7 @@ class ReplicaRouter:
         self._settings = settings
         self._primary = primary
         self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
         self._warned = False
         self._queries: dict[str, ReadModelQueries] = {}
         url = settings.replica_url
@@ -56,11 +58,12 @@ class ReplicaRouter:
 
     def queries(self, dsn: str) -> ReadModelQueries:
         """Return the query interface for one server."""
-        if dsn not in self._queries:
-            writable = dsn != self.replica
-            database = Database(dsn, application="orderwright queries", size=2, writable=writable)
-            self._exit_stack.callback(database.close)
-            self._queries[dsn] = ReadModelQueries(database)
+        with self._lock:
+            if dsn not in self._queries:
+                writable = dsn != self.replica
+                database = Database(dsn, application="orderwright queries", size=2, writable=writable)
+                self._exit_stack.callback(database.close)
+                self._queries[dsn] = ReadModelQueries(database)
         return self._queries[dsn]
 
     def _query_replica(

@@ -5,6 +5,7 @@ from contextlib import ExitStack, closing, suppress
 from functools import partial
 from hashlib import sha256
 from operator import attrgetter
+from threading import Lock
 from uuid import uuid4
 
 from orderwright.application.ports.settings_store import Revision, SettingsStore
@@ -26,7 +27,9 @@ class LiveSettings:
         self._settings = settings
         self._storage = storage
         self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
         self._watcher: SettingsWatcher | None = None
+        self._editor: SettingsEditor | None = None
 
     def store(self) -> SettingsStore:
         """Open the settings store."""
@@ -57,8 +60,11 @@ class LiveSettings:
         raise AssertionError("the startup settings must always be valid")
 
     def editor(self) -> SettingsEditor:
-        """Create the editor that operators use to change settings."""
-        return SettingsEditor(self.store(), partial(validate_overrides, self._settings))
+        """Return the editor that operators use to change settings."""
+        with self._lock:
+            if self._editor is None:
+                self._editor = SettingsEditor(self.store(), partial(validate_overrides, self._settings))
+        return self._editor
 
     def subscribe(self) -> Callable[[int, float], Revision | None]:
         """Return a function of (version, timeout in seconds) that waits for a newer revision."""

@@ -6,6 +6,7 @@ directory share the server, and the last one to exit stops it.
 
 from collections.abc import Mapping
 from contextlib import ExitStack
+from threading import Lock
 from typing import TYPE_CHECKING
 
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
@@ -42,6 +43,7 @@ class Storage:
     def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
         self._dsn: str | None = None
         self._direct: str | None = None
         self._server: EmbeddedPostgres | None = None
@@ -93,9 +95,10 @@ class Storage:
 
     def store(self) -> PostgresStore:
         """Return the event store and job queue."""
-        if self._store is None:
-            self._store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn())
-            self._exit_stack.callback(self._store.close)
+        with self._lock:
+            if self._store is None:
+                self._store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn())
+                self._exit_stack.callback(self._store.close)
         return self._store
 
     def append_listener(self) -> PostgresAppendListener:
@@ -107,13 +110,14 @@ class Storage:
         url = self._settings.keys_url
         if url is None:
             return self.store().person_keys
-        if self._keys is None:
-            dsn = validate_dsn(url.get_secret_value(), "keys_url")
-            if same_database(self.dsn(), dsn) is False:
-                raise Misconfigured("the settings keys_url and database_url must point to the same database")
-            database = Database(dsn, application="orderwright keys", size=2)
-            self._exit_stack.callback(database.close)
-            self._keys = PostgresPersonKeys(database.connection)
+        with self._lock:
+            if self._keys is None:
+                dsn = validate_dsn(url.get_secret_value(), "keys_url")
+                if same_database(self.dsn(), dsn) is False:
+                    raise Misconfigured("the settings keys_url and database_url must point to the same database")
+                database = Database(dsn, application="orderwright keys", size=2)
+                self._exit_stack.callback(database.close)
+                self._keys = PostgresPersonKeys(database.connection)
         return self._keys
 
     def key_store(self) -> EnvelopeKeyStore:
@@ -184,8 +188,9 @@ class Storage:
         """Return the router for read model queries."""
         from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
 
-        if self._read_models is None:
-            self._read_models = ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
+        with self._lock:
+            if self._read_models is None:
+                self._read_models = ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
         return self._read_models
 
     def diagnosis(self) -> HealthQueries:

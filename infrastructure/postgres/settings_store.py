@@ -144,8 +144,9 @@ class PostgresSettings:
         return connection
 
     def _checkin(self, connection: Connection) -> None:
+        """Keep one idle connection, so that a burst of calls does not occupy server connections afterwards."""
         with self._lock:
-            if not self._closed and connection.info.transaction_status is TransactionStatus.IDLE:
+            if not (self._closed or self._idle) and connection.info.transaction_status is TransactionStatus.IDLE:
                 self._idle.append(connection)
                 return
         connection.close()
