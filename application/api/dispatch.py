@@ -17,7 +17,7 @@ from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.scopes import ARGUMENT_SCOPES, Scope
 from orderwright.application.commands.result import KeyConflict, Status
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, Transient, VersionConflict
 from orderwright.domain.id_encoding import MAX_ID_LENGTH
 from orderwright.domain.personal import CustomerIdentity
 
@@ -30,9 +30,12 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
     for name, scope in ARGUMENT_SCOPES.items():
         if arguments.get(name):
             context.require(scope)
-    if context.key and not arguments.get("dry_run"):
-        return _run_once(operation, context, request, arguments)
-    return operation.function(context, **arguments)
+    try:
+        if context.key and not arguments.get("dry_run"):
+            return _run_once(operation, context, request, arguments)
+        return operation.function(context, **arguments)
+    except VersionConflict as error:
+        raise Transient("other requests kept changing the same order or stock; try again") from error
 
 
 def check_key(key: str) -> None:

@@ -43,8 +43,6 @@ def http_problem(status: int, detail: str) -> Problem:
 
 def to_problem(error: Exception) -> Problem | None:
     """Describe an error that the caller can act on. Return None for an internal error."""
-    if isinstance(error, errors.VersionConflict):
-        error = errors.Transient("other requests kept changing the same order or stock; try again")
     name = next((name for name, (kind, _) in _TYPES.items() if isinstance(error, kind)), None)
     if name is None:
         return None

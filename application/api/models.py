@@ -84,7 +84,8 @@ class Order:
 
     order_id: str
     status: str
-    """The pipeline stage, as in `orderwright orders list`: for example `placed`, `held`, `cancelled` or `closed`."""
+    """The current stage of the least advanced units: `placed`, `approved`, `held`, `authorized`, `planned`,
+    `labelled`, `backordered`, `shipped`, `delivered`, `cancelling`, `cancelled` or `closed`."""
     payment_status: str
     """For example `none`, `authorized`, `paid`, `partially_refunded`, `refunded` or `voided`."""
     fulfillment_status: str
@@ -124,15 +125,17 @@ class StockLevel:
     allocated: int
     backordered: int
     available: int
+    """`on_hand` less `allocated` and `backordered`, but never below 0."""
     updated_at: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stock:
-    """The stock of one SKU. `available` is the sum over the configured warehouses."""
+    """The stock of one SKU."""
 
     sku: str
     available: int
+    """The unallocated units of all configured warehouses less all their backorders, but never below 0."""
     warehouses: tuple[StockLevel, ...]
 
 

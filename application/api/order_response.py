@@ -7,6 +7,7 @@ from orderwright.application.api.models import Customer, Order, OrderLine, Parce
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.queries.returns import return_entry
 from orderwright.domain.fulfillment import SentAnyway
@@ -22,6 +23,9 @@ from orderwright.domain.values import Units, by_line
 TrackingUrl = Callable[[str, str], str]
 """Returns the link for a carrier and a tracking number, or an empty string."""
 
+ORDER_STATUSES = {stage: stage for stage in STAGES} | {"handed_over": "shipped"}
+"""The public status of each stored pipeline stage."""
+
 _PARCEL_STATUSES = {"handed_over": "shipped", "sent_anyway": "shipped", "stood_down": "cancelled"}
 
 
@@ -33,7 +37,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
         order_id=decode_id(summary.order_id),
-        status=summary.stage,
+        status=ORDER_STATUSES[summary.stage],
         payment_status=summary.payment,
         fulfillment_status=summary.fulfillment,
         outcome=summary.outcome,

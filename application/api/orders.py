@@ -14,21 +14,23 @@ from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import Order, Page, Parcel
 from orderwright.application.api.operation import Id, Number, stored_id
-from orderwright.application.api.order_response import build_order
+from orderwright.application.api.order_response import ORDER_STATUSES, build_order
 from orderwright.application.commands.command import check_warehouse
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.domain.errors import NotFound
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import order_id_of
 
+_STAGES = {status: stage for stage, status in ORDER_STATUSES.items()}
+
 if TYPE_CHECKING:
-    Stage = str
+    OrderStatus = str
     PaymentStatus = str
     FulfillmentStatus = str
 else:
-    Stage, PaymentStatus, FulfillmentStatus = Literal[STAGES], Literal[PAYMENTS], Literal[FULFILLMENTS]
+    OrderStatus, PaymentStatus, FulfillmentStatus = Literal[*_STAGES], Literal[PAYMENTS], Literal[FULFILLMENTS]
 
 CustomerId = Annotated[str, Meta(min_length=1, max_length=254, pattern=r"^[^\x00]+$")]
 Time = Annotated[datetime, Meta(tz=True)]
@@ -45,7 +47,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     context: Context,
     *,
     customer_id: CustomerId | None = None,
-    status: Stage | None = None,
+    status: OrderStatus | None = None,
     payment_status: PaymentStatus | None = None,
     fulfillment_status: FulfillmentStatus | None = None,
     sku: Id | None = None,
@@ -59,7 +61,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     criteria = OrderFilter(
         # Orders in storage format 1 have the shop's customer ID instead of a pseudonym.
         customers=[*context.backend.pseudonyms(customer_id), customer_id] if customer_id else None,
-        stage=status,
+        stage=status and _STAGES[status],
         payment=payment_status,
         fulfillment=fulfillment_status,
         sku=sku and stored_id(sku, "sku"),

@@ -21,8 +21,10 @@ def get_stock(context: Context, *, sku: Id) -> Stock:
     """Get the stock of a SKU. An unknown SKU has no units available."""
     levels = _levels(StockQuery(models=context.backend.models).levels(sku=stored_id(sku, "sku")))
     configured = context.backend.warehouses
-    available = sum(level.available for level in levels if not configured or level.warehouse in configured)
-    return Stock(sku=sku, available=available, warehouses=levels)
+    counted = [level for level in levels if not configured or level.warehouse in configured]
+    # One warehouse can fill another's backorders, so the sum of the levels' `available` could promise units twice.
+    available = sum(level.on_hand - level.allocated - level.backordered for level in counted)
+    return Stock(sku=sku, available=max(0, available), warehouses=levels)
 
 
 def list_stock(

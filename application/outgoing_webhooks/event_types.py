@@ -16,6 +16,7 @@ from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.stock import Stock, StockEvent
 from orderwright.domain.values import Units
 
@@ -58,6 +59,11 @@ def _lines(units: Iterable[Units], view: OrderView) -> list[payload_schemas.Line
     ]
 
 
+def _carrier(name: str | None) -> str | None:
+    """Omit the placeholder that is stored when an operator confirms a label purchase."""
+    return name if name and name != MANUAL else None
+
+
 def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> payload_schemas.AcceptedOrder:
     placed = envelope.event
     lines = [payload_schemas.Line(line.number, line.line_id or None, line.sku, line.quantity) for line in placed.lines]
@@ -91,7 +97,7 @@ def _parcel(envelope: Envelope[Any], view: OrderView) -> payload_schemas.Parcel:
         order_id=decode_id(view.order_id),
         parcel=number,
         warehouse=(parcel.created.warehouse or None) if parcel.created else None,
-        carrier=carrier or None,
+        carrier=_carrier(carrier),
         tracking_number=tracking or None,
         lines=_lines(parcel.units, view),
     )
@@ -129,7 +135,7 @@ def _return_label(
     label = envelope.event
     if view.returns.require(label.number).status is returns.ReturnStatus.CANCELLED:
         return None
-    return payload_schemas.ReturnLabel(decode_id(view.order_id), label.number, label.carrier, label.tracking)
+    return payload_schemas.ReturnLabel(decode_id(view.order_id), label.number, _carrier(label.carrier), label.tracking)
 
 
 def _return_received(envelope: Envelope[returns.ReturnReceived], view: OrderView) -> payload_schemas.ReturnReceipt:
@@ -161,7 +167,7 @@ def _return_settled(envelope: Envelope[returns.ReturnSettled], view: OrderView) 
 
 
 def _stock(envelope: Envelope[StockEvent], stock: Stock) -> payload_schemas.StockLevel:
-    levels = (stock.on_hand, stock.allocated, stock.backordered, stock.available())
+    levels = (stock.on_hand, stock.allocated, stock.backordered, max(0, stock.available()))
     return payload_schemas.StockLevel(envelope.warehouse or "", envelope.sku or "", *levels)
 
 

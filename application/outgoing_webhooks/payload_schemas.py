@@ -91,7 +91,7 @@ class ReturnLabel(OrderPayload, frozen=True):
 
     order_id: str
     number: int
-    carrier: str
+    carrier: str | None
     tracking_number: str
 
 
@@ -126,7 +126,7 @@ class ReturnSettlement(OrderPayload, frozen=True):
 
 
 class StockLevel(Struct, frozen=True):
-    """`available` is `on_hand` less `allocated` and `backordered`, and can be negative."""
+    """`available` is `on_hand` less `allocated` and `backordered`, but never below 0."""
 
     warehouse: str
     sku: str

@@ -35,7 +35,7 @@ T = TypeVar("T")
 POLL_INTERVAL_S = 0.2
 
 _CONDITIONS: Mapping[str, Callable[[Order], bool]] = {
-    "accepted": lambda _: True,
+    "placed": lambda _: True,
     "authorized": lambda order: order.payment_status not in {"none", "voided"},
     "held": lambda order: bool(order.holds),
     "shipped": lambda order: order.fulfillment_status in {"fulfilled", "delivered"},
@@ -283,8 +283,9 @@ class Client:
 
         Args:
             order_id: The shop's order ID.
-            until: `accepted`, `authorized`, `held`, `shipped`, `delivered`, `cancelled` or `closed`, or a function of
-                the order. `shipped` and `delivered` refer to all units that are not cancelled.
+            until: The status `placed`, `authorized`, `held`, `shipped`, `delivered`, `cancelled` or `closed`, or a
+                function of the order. An order that has moved past the status also matches, except for `held`.
+                `shipped` and `delivered` refer to all units that are not cancelled. `closed` includes `cancelled`.
             timeout: How many seconds to wait. Defaults to the client's timeout.
 
         Returns:

@@ -1,6 +1,7 @@
 """Send the Python client's requests to the HTTP API."""
 
 import time
+from ssl import SSLCertVerificationError
 from urllib.parse import urlencode
 
 import msgspec
@@ -69,6 +70,11 @@ class HttpTransport:
         except ConnectTimeoutError as error:  # includes refused connections and unknown hosts
             raise Unavailable(f"cannot connect to the API at {self._pool.host}:{self._pool.port}") from error
         except HTTPError as error:
+            if error.args and isinstance(error.args[0], SSLCertVerificationError):
+                raise Misconfigured(
+                    f"cannot verify the TLS certificate of {self._pool.host} ({error.args[0].verify_message}); "
+                    "check the URL, or set SSL_CERT_FILE for a private certificate authority"
+                ) from error
             raise OutcomeUnknown(
                 f"{operation.name} got no response ({type(error).__name__}) and may still take effect; "
                 "retry with the same order ID or idempotency key"

@@ -21,9 +21,10 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain import fulfillment, payment
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain import fulfillment, outside, payment
+from orderwright.domain.errors import CommandRefused, KeyExpired
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process import Policy
 from orderwright.domain.values import Money, OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
@@ -186,6 +187,30 @@ def test_stock_changes_are_combined(shop, webhooks):
         ("cup", 3),
         ("cup", 7),
     ]
+
+
+def test_backorders_do_not_make_the_available_stock_negative(shop, webhooks):
+    receiver = webhooks.add("stock.changed")
+    shop.place_lines("A", OrderLine(number=1, sku="cup", quantity=2, amount=900))
+    drive(shop, lambda: shop.view("A").order.backorders, shop.worker(), wake_ready_jobs=True)
+    webhooks.send()
+    assert [(event["data"]["backordered"], event["data"]["available"]) for event in receiver.events()] == [(2, 0)]
+
+
+def test_a_label_that_an_operator_confirmed_has_no_carrier(shop, webhooks):
+    receiver = webhooks.add("parcel.shipped")
+    shop.policy = Policy(sender="person")
+    shop.world.faults[outside.BuyLabel] = [KeyExpired("the outcome is unknown")]
+    shop.receive()
+    shop.place_lines("A", OrderLine(number=1, sku="cup", quantity=1, amount=900))
+    worker = shop.worker()
+    drive(shop, webhooks.dead_letter_states, worker, wake_ready_jobs=True)
+    assert webhooks.runtime.dead_letter_manager().resolve(1, True, "1Z9", OPERATOR).done
+    drive(shop, lambda: "PickAccepted" in shop.event_types("A"), worker, wake_ready_jobs=True)
+    shop.handler.execute(commands.ShipParcel("A"), actor="test")
+    webhooks.send()
+    [event] = receiver.events()
+    assert (event["data"]["carrier"], event["data"]["tracking_number"]) == (None, "1Z9")
 
 
 def test_failure_delays_only_the_same_order(shop, webhooks):

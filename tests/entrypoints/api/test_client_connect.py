@@ -2,8 +2,10 @@
 
 import json
 import socket
+import ssl
 import subprocess
 import sys
+from contextlib import closing
 
 import pytest
 
@@ -12,6 +14,7 @@ from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.embedded.shared_server import embedded_server
 from tests.corpus import document
 from tests.entrypoints.api.test_client_contract import FORKING_PROGRAM
+from tests.servers.webhook_receiver import WebhookReceiver
 
 
 def test_the_client_never_creates_a_database(tmp_path, monkeypatch):
@@ -51,3 +54,14 @@ def test_a_wrong_url_or_token_does_not_look_like_a_missing_order(api):
         ]:
             with Client.connect(url, token=token) as client, pytest.raises(error):
                 client.get_order("1")
+
+
+def test_an_untrusted_certificate_is_not_reported_as_an_outage(certificates):
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(*certificates.server("api", hosts=["api.test"]))
+    with (
+        closing(WebhookReceiver(tls).listen()) as server,
+        Client.connect(f"https://127.0.0.1:{server.port}", token="token") as client,
+        pytest.raises(Misconfigured, match="SSL_CERT_FILE"),
+    ):
+        client.get_order("1")

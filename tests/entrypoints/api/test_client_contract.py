@@ -18,12 +18,14 @@ from orderwright import (
     OutcomeUnknown,
     Refusal,
     Refused,
+    Transient,
     commands,
 )
+from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.submission import MAX_BYTES
 from orderwright.commands import KeyConflict, Money, Status
 from orderwright.domain import outside
-from orderwright.domain.errors import Poison
+from orderwright.domain.errors import Poison, VersionConflict
 from orderwright.domain.process import Policy
 from orderwright.events import HoldPlaced
 from tests.application.queries.test_label_documents import buy, labels  # noqa: F401 - a fixture
@@ -61,7 +63,7 @@ def test_an_order_with_any_id_is_readable_at_once_without_a_projector(client):
         assert client.submit(order) == Accepted(order_id=order_id)
         assert client.submit(json.dumps(order)) == AlreadyKnown(order_id=order_id)
         assert client.execute(commands.HoldOrder(order_id)).applied
-        found = client.get_order(order_id)
+        found = client.wait_for(order_id, "placed", timeout=0)
         assert (found.order_id, found.status, found.total) == (order_id, "held", order["total"])
     with pytest.raises(NotFound, match="there is no order #1"):
         client.get_order("#1")
@@ -105,7 +107,7 @@ def test_orders_are_listed_by_customer_in_pages(client, database):
     assert len(client.list_orders(status="placed", placed_from=datetime(2020, 1, 1, tzinfo=UTC)).items) == 8
     assert client.list_orders(customer_id="null").items == client.list_orders(status="closed").items == ()
     with pytest.raises(Refusal, match="status: must be one of placed, "):
-        client.list_orders(status="shipped")
+        client.list_orders(status="handed_over")
     for name, value in [("cursor", first.next_cursor), ("customer_id", None), ("customer_id", ""), ("limit", 201)]:
         with pytest.raises(CommandRefused, match=name):
             client.list_orders(**{name: value})
@@ -135,6 +137,25 @@ def test_stock_commands_change_the_stock_levels(client, database):
     assert first.items + client.call("list_stock", cursor=first.next_cursor).items == client.get_stock("Ö/1").warehouses
 
 
+def test_backorders_reduce_the_available_stock_but_not_below_zero(client, shop, database):
+    client.execute(commands.ReceiveDelivery("d1", [("MAIN", "cup", 1), ("WEST", "cup", 5)]))
+    catch_up(database)
+    for backordered, total in [(3, 3), (9, 0)]:
+        shop.store.sql(f"UPDATE stock_levels_v1 SET backordered = {backordered} WHERE warehouse = 'MAIN'")
+        stock = client.get_stock("cup")
+        assert (stock.available, [level.available for level in stock.warehouses]) == (total, [0, 5])
+    assert client.call("list_stock").items == stock.warehouses
+
+
+def test_a_command_that_keeps_conflicting_with_other_writers_is_a_transient_error(client, monkeypatch):
+    def conflict(*_, **__):
+        raise VersionConflict("order-1", expected=1, current=2)
+
+    monkeypatch.setattr(CommandHandler, "execute", conflict)
+    with pytest.raises(Transient, match="try again"):
+        client.execute(commands.HoldOrder("1"))
+
+
 def test_a_parcel_from_the_pick_list_ships_with_a_tracking_link(client, shop, database):
     shop.policy = Policy(sender="person")
     start(shop, "1", "2")
@@ -147,6 +168,8 @@ def test_a_parcel_from_the_pick_list_ships_with_a_tracking_link(client, shop, da
     assert [(p.status, p.tracking_url) for p in order.parcels] == [
         ("shipped", "https://www.ups.com/track?tracknum=1Z9")
     ]
+    catch_up(database)
+    assert [(item.order_id, item.status) for item in client.list_orders(status="shipped").items] == [("1", "shipped")]
     assert [line.shipped for line in order.lines] == [line.quantity for line in order.lines]
     assert client.execute(commands.CancelOrder("1", lines={1: 1})).status is Status.TOO_LATE
 
