@@ -145,7 +145,9 @@ services:
     <<: *role
     profiles: [monitoring]
     command: [web, --serve, metrics, --host, 0.0.0.0, --port, "9460"]
-    environment: *settings
+    environment:
+      <<: *settings
+      ORDERWRIGHT_OUTBOX_URL: ${OUTBOX_URL:-}
 
   # For operators: `docker compose run --rm cli ...`. Not started by `up`.
   cli:

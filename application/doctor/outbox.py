@@ -16,6 +16,7 @@ def examine(outbox: "Outbox | None") -> Iterator[Finding]:
     """Check that orders leave the outbox, if one is configured. The dead-letter check reports rejected orders."""
     if outbox is None:
         return
+    outbox.check_privileges()
     pending, age = outbox.backlog()
     why = f"pending orders: {pending}"
     if age <= MAX_WAIT:

@@ -47,5 +47,9 @@ class Outbox(Protocol):
         ...
 
     def backlog(self) -> tuple[int, timedelta]:
-        """Return the number of pending orders and the age of the oldest."""
+        """Return the number of pending orders and the age of the oldest. Reads no documents."""
+        ...
+
+    def check_privileges(self) -> None:
+        """Raise `StoreUnavailable` unless the database role can forward orders."""
         ...

@@ -15,5 +15,6 @@ class TtlCache(Generic[T]):
 
     def __call__(self) -> T:
         if self._entry is None or time.monotonic() >= self._entry[0]:
-            self._entry = time.monotonic() + self._ttl_s, self._load()
+            value = self._load()  # first, so that a slow load does not store a value that has already expired
+            self._entry = time.monotonic() + self._ttl_s, value
         return self._entry[1]

@@ -92,6 +92,20 @@ groups:
         annotations:
           summary: "The projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind"
           runbook: docs/operations/runbook.md#orderwrightprojectionlagging
+      - alert: OrderwrightOutboxDelayed
+        expr: max(orderwright_outbox_lag_seconds) > 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "An order has waited in the outbox for {{ $value | humanizeDuration }}"
+          runbook: docs/operations/runbook.md#orderwrightoutboxdelayed
+      - alert: OrderwrightOutboxUnreadable
+        expr: orderwright_outbox_up == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The metrics process at {{ $labels.instance }} cannot read the outbox"
+          runbook: docs/operations/runbook.md#orderwrightoutboxunreadable
       - alert: OrderwrightIncomingWebhooksDelayed
         expr: max(orderwright_incoming_webhook_lag_seconds) > 600
         for: 5m

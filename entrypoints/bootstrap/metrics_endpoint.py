@@ -29,5 +29,5 @@ def metrics_application(runtime: Runtime) -> "WSGIApplication":
         )
 
     registry = CollectorRegistry()
-    registry.register(PipelineCollector(read))
+    registry.register(PipelineCollector(read, runtime.storage.outbox()))
     return make_wsgi_app(registry)

@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
+from orderwright.application.intake.outbox_interface import Outbox
 from orderwright.application.ports.outgoing_webhooks import EndpointStatus
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.application.support.ttl_cache import TtlCache
@@ -46,7 +47,8 @@ class PipelineCollector(Collector):
     If the read fails, the collector exports only `orderwright_database_up`.
     """
 
-    def __init__(self, read: Callable[[], PipelineState]) -> None:
+    def __init__(self, read: Callable[[], PipelineState], outbox: Outbox | None = None) -> None:
+        self._outbox = outbox
         self._read = read
         self._lock = threading.Lock()
         self._cached = TtlCache(CACHE_S, self._load)
@@ -63,6 +65,7 @@ class PipelineCollector(Collector):
             log.warning("cannot read the pipeline metrics", reason=str(error))
         else:
             metrics = [*_orders(state), *_jobs(state), *_breakers(state), *_projections(state), *_webhooks(state)]
+            metrics += _outbox(self._outbox) if self._outbox else []
         return [_gauge("database_up", "Whether the metrics queries succeeded.", "", [(bool(metrics),)]), *metrics]
 
 
@@ -115,6 +118,21 @@ def _webhooks(state: PipelineState) -> Iterator[Metric]:
     yield _gauge("outgoing_webhook_lag_seconds", "Age of the oldest undelivered event.", "endpoint_id", lags)
     yield _gauge("outgoing_webhook_enabled", "Whether the endpoint is enabled.", "endpoint_id", enabled)
     yield _gauge("outgoing_webhook_deliveries", "Undelivered webhooks.", "endpoint_id state", counts)
+
+
+def _outbox(outbox: Outbox) -> list[Metric]:
+    """Query the application's database. Its outage does not affect the other metrics."""
+    metrics = []
+    try:
+        pending, age = outbox.backlog()
+    except OrderwrightError as error:
+        log.warning("cannot read the outbox metrics", reason=str(error))
+    else:
+        metrics = [
+            _gauge("outbox_pending_orders", "Orders that wait in the outbox.", "", [(pending,)]),
+            _gauge("outbox_lag_seconds", "Age of the oldest pending order.", "", [(age.total_seconds(),)]),
+        ]
+    return [_gauge("outbox_up", "Whether the outbox query succeeded.", "", [(bool(metrics),)]), *metrics]
 
 
 def _gauge(name: str, description: str, labels: str, rows: Iterable[tuple[*tuple[str, ...], float]]) -> Metric:

@@ -6,7 +6,7 @@ locks if the process crashes, or if it freezes for 10 seconds.
 
 import json
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 
 from psycopg import IsolationLevel
@@ -16,10 +16,11 @@ from orderwright.application.intake.outbox_interface import BatchHandler, Pendin
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, Database, transaction
+from orderwright.infrastructure.postgres.database import Connection, Database, transaction, with_timeout
 
 BATCH_SIZE = 100
 BATCH_BYTES = 4_000_000
+BACKLOG_TIMEOUT_S = 3.0  # a stalled application database must not make a whole metrics scrape time out
 
 _LOCK = """WITH locked AS (
     SELECT id, document, traceparent FROM orderwright_outbox
@@ -35,7 +36,8 @@ _PRUNE = """DELETE FROM orderwright_outbox WHERE id = ANY (ARRAY(
     LIMIT 1000 FOR UPDATE SKIP LOCKED
 ))"""
 _BACKLOG = "SELECT count(*), coalesce(now() - min(created_at), '0') FROM orderwright_outbox WHERE state = 'pending'"
-_CAN_WRITE = "SELECT bool_and(has_table_privilege('orderwright_outbox', p)) FROM unnest(ARRAY['UPDATE', 'DELETE']) p"
+_CAN_FORWARD = """SELECT bool_and(has_table_privilege('orderwright_outbox', privilege))
+FROM unnest(ARRAY['SELECT', 'UPDATE', 'DELETE']) privilege"""
 _NO_PRIVILEGE = "the database role in outbox_url needs SELECT, UPDATE and DELETE on orderwright_outbox; grant them"
 _NO_TABLE = (
     "the database in outbox_url has no table orderwright_outbox; "
@@ -72,19 +74,22 @@ class PostgresOutbox:
             return connection.execute(_PRUNE, [retention]).rowcount
 
     def backlog(self) -> tuple[int, timedelta]:
-        with self._transaction() as connection:
+        with self._transaction(BACKLOG_TIMEOUT_S) as connection:
             [(pending, age)] = connection.execute(_BACKLOG)
-            if connection.execute(_CAN_WRITE).fetchone() != (True,):
-                raise StoreUnavailable(_NO_PRIVILEGE)
         return pending, age
 
+    def check_privileges(self) -> None:
+        with self._transaction() as connection:
+            if connection.execute(_CAN_FORWARD).fetchone() != (True,):
+                raise StoreUnavailable(_NO_PRIVILEGE)
+
     @contextmanager
-    def _transaction(self) -> Iterator[Connection]:
+    def _transaction(self, timeout_s: float | None = None) -> Iterator[Connection]:
         with self._database.connection() as connection:
             # With a stricter default, the forwarder could cause serialization failures in the application.
             connection.isolation_level = IsolationLevel.READ_COMMITTED
             try:
-                with transaction(connection):
+                with with_timeout(connection, timeout_s) if timeout_s else nullcontext(), transaction(connection):
                     yield connection
             except (pg.UndefinedTable, pg.UndefinedColumn):
                 raise StoreUnavailable(_NO_TABLE) from None

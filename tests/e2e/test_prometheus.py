@@ -3,9 +3,11 @@
 import re
 from contextlib import ExitStack
 
+import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
+from orderwright import outbox
 from tests.deploy.monitoring_files import DASHBOARD_QUERIES, RULES
 from tests.e2e.program import ROOT, order_file
 from tests.faults.proxy import Proxy
@@ -21,12 +23,15 @@ FIRING = 'ALERTS{alertstate="firing"}'
 SELECTOR = re.compile(r"\b(?:orderwright|process)_\w+(?:\{[^}]*\})?")
 
 
-def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulator, tmp_path):
+def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulator, empty_database, tmp_path):
     require_prometheus()
+    with psycopg.connect(empty_database) as connection:
+        outbox.create_table(connection)
     web_port, unused_port, *ports = reserve_ports(len(ROLES) + 3)
     program.environment |= {
         "ORDERWRIGHT_METRICS_ADDRESS": f"127.0.0.1:{ports[0]}-{ports[-1]}",
         "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+        "ORDERWRIGHT_OUTBOX_URL": empty_database,
         "ORDERWRIGHT_BREAKER_MINIMUM_CALLS": "4",
         "ORDERWRIGHT_BREAKER_OPEN_CAP_S": "2",
         "ORDERWRIGHT_BREAKER_RELEASE_FLOOR": "100",

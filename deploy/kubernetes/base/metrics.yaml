@@ -15,6 +15,8 @@ spec:
       containers:
         - name: role
           args: [web, --serve, metrics, --host, 0.0.0.0, --port, "9460"]
+          # To monitor the outbox, add outbox_url to the Secret and uncomment the next line.
+          # env: [{name: ORDERWRIGHT_OUTBOX_URL_FILE, value: /run/secrets/orderwright/outbox_url}]
       volumes:
         - name: secrets
           secret: {secretName: orderwright-metrics, defaultMode: 0440}

@@ -12,6 +12,7 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from psycopg.rows import dict_row
+from werkzeug.test import Client
 
 from orderwright import Refusal, StoreUnavailable, outbox
 from orderwright.application.doctor.outbox import examine
@@ -21,6 +22,7 @@ from orderwright.application.submission import MAX_BYTES
 from orderwright.application.support import failpoints
 from orderwright.application.support.trace_context import use_traceparent
 from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.bootstrap.metrics_endpoint import metrics_application
 from orderwright.infrastructure.outbox.reader import PostgresOutbox
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.workers.intake.outbox_forwarder import RETENTION, OutboxForwarder
@@ -169,15 +171,33 @@ def test_old_pending_orders_are_reported_and_never_pruned(connection, forwarder,
     assert [finding.state for finding in examine(table)] == ["fail"]
 
 
+def test_metrics_report_the_backlog_without_an_intake_and_survive_a_blocked_outbox(connection, runtime, monkeypatch):
+    def scrape():
+        lines = Client(metrics_application(runtime)).get().text.splitlines()
+        samples = (line.removeprefix("orderwright_").rpartition(" ") for line in lines if not line.startswith("#"))
+        return {name: float(value) for name, _, value in samples if name.startswith(("outbox", "database"))}
+
+    outbox.submit(connection, order_line(1))
+    connection.execute("UPDATE orderwright_outbox SET created_at = now() - interval '1 hour'")
+    with connection.transaction(), monkeypatch.context() as patch:
+        patch.setattr("orderwright.infrastructure.outbox.reader.BACKLOG_TIMEOUT_S", 0.05)
+        connection.execute("LOCK orderwright_outbox")
+        assert scrape() == {"database_up": 1, "outbox_up": 0}
+    metrics = scrape()
+    assert metrics.pop("outbox_lag_seconds") >= 3600
+    assert metrics == {"database_up": 1, "outbox_up": 1, "outbox_pending_orders": 1}
+
+
 def test_the_documented_privileges_are_required_and_sufficient(connection, empty_database):
     role = f"forwarder_{uuid4().hex}"
-    connection.execute(f"CREATE ROLE {role}; GRANT SELECT ON orderwright_outbox TO {role}")
+    connection.execute(f"CREATE ROLE {role}; GRANT SELECT (state, created_at) ON orderwright_outbox TO {role}")
     outbox.submit(connection, order_line(1))
     with closing(Database(make_conninfo(empty_database, options=f"-c role={role}"))) as database:
         table = PostgresOutbox(database)
         with pytest.raises(StoreUnavailable, match="needs SELECT, UPDATE and DELETE"):
-            table.backlog()
-        connection.execute(f"GRANT UPDATE, DELETE ON orderwright_outbox TO {role}")
+            list(examine(table))
+        assert table.backlog()[0] == 1
+        connection.execute(f"GRANT SELECT, UPDATE, DELETE ON orderwright_outbox TO {role}")
         table.process_batch(lambda batch: dict.fromkeys(batch, outbox.OutboxStatus(state="accepted")))
         assert table.prune(timedelta(0)) == 1
     connection.execute(f"DROP OWNED BY {role}; DROP ROLE {role}")
