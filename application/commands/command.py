@@ -76,6 +76,8 @@ class OrderCommand(ABC):
     """The event types that identify this command. The audit log shows the first of them that was appended."""
     adds_stock: ClassVar[bool] = False
     """Whether the command can add stock. The handler then schedules stock allocation for the backordered orders."""
+    links_replacements: ClassVar[bool] = False
+    """Whether all direct and indirect replacements of the order count as linked orders."""
 
     order_id: str
 

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from msgspec.structs import replace
 
 from orderwright.application.commands.command import Transition
+from orderwright.application.engine.append_requests import build_append_request
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta, Transaction
 from orderwright.domain.errors import VersionConflict
@@ -15,15 +16,7 @@ from orderwright.domain.process.order_view import order_id_of
 def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: Mapping[str, int]) -> AppendRequest:
     """Build the request that stores the events and updates the job queue, provided that no stream has changed."""
     before, after = LoadedOrder.of(change.before, policy), LoadedOrder.of(change.after, policy)
-    return AppendRequest(
-        lock=change.before.order_id,
-        expected={stream: 0 for stream, _ in change.events} | dict(change.before.versions) | dict(stock_versions),
-        events=change.events,
-        meta=meta,
-        new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in before.desired_jobs),
-        dropped=sorted(before.desired_jobs.keys() - after.desired_jobs.keys()),
-        due_now=after.expedited(before.desired_jobs),
-    )
+    return build_append_request(before, after, change.events, meta, stock_versions)
 
 
 def requests_for(

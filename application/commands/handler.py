@@ -37,6 +37,7 @@ from orderwright.application.commands.stock_losses import StockLoss
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
+from orderwright.application.engine.replacement_orders import read_replacements
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore
@@ -110,7 +111,9 @@ class CommandHandler:
     ) -> CommandResult:
         view, history = self._load(encode_id(command.order_id))
         earlier = find_earlier(command, key, history)
-        linked = sorted(command.linked_orders(earlier.before if earlier else view))
+        linked = read_replacements(self.store, view) if command.links_replacements else {}
+        if named := sorted(command.linked_orders(earlier.before if earlier else view)):
+            linked |= {other.order_id: other for other in read_views(self.store, named)}
         context = CommandContext(
             now=self.now(),
             policy=self.policy,
@@ -118,7 +121,7 @@ class CommandHandler:
             key_store=self.key_store,
             dry_run=dry_run,
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
-            linked={other.order_id: other for other in read_views(self.store, linked)} if linked else {},
+            linked=linked,
         )
         if earlier:
             if not command.matches(earlier, context):

@@ -7,7 +7,8 @@ from orderwright.application.commands.validation import one_of
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process import OrderView, process_stream
 from orderwright.domain.process.events import ShopChange, ShopChangeDetected
-from orderwright.domain.process.shop_changes import can_still_ship, needs_review
+from orderwright.domain.process.returns.replacement_holds import hold_replacements
+from orderwright.domain.process.shop_changes import can_still_ship, has_shipped, needs_review
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 
 
@@ -18,6 +19,9 @@ class FlagShopChange(OrderCommand):
     The command does nothing if the change was already flagged or is expected. For example, a shop is expected to mark
     an order as fulfilled after Orderwright ships it.
 
+    A refund after everything shipped is recorded but not listed. After a refund or cancellation, the order's unshipped
+    replacements are held, and refunding or exchanging a return requires `earlier_refunds`.
+
     Args:
         order_id: The shop's order ID.
         change: What happened in the shop.
@@ -26,6 +30,7 @@ class FlagShopChange(OrderCommand):
 
     operation = "shop-change"
     records = (ShopChangeDetected,)
+    links_replacements = True
 
     change: ShopChange
     revision: str = ""
@@ -37,11 +42,17 @@ class FlagShopChange(OrderCommand):
         owner = require_placed(view).person.owner
         key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
         revision = key.digest(ascii(self.revision))[:16] if key else ""
-        if (self.change, revision) in view.process.shop_changes or not needs_review(view, self.change):
+        known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
+        review, by, now = needs_review(view, self.change), context.actor, context.now
+        if known or not (review or (self.change.suggests_refund and has_shipped(view))):
             return ()
-        event = ShopChangeDetected(change=self.change, revision=revision, by=context.actor, at=context.now)
-        hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, note="", by=context.actor, at=context.now)
-        return ((process_stream(view.order_id), (event,)), *(on_order(view, hold) if can_still_ship(view) else ()))
+        event = ShopChangeDetected(change=self.change, revision=revision, by=by, at=now, needs_review=review)
+        changes: Changes = ((process_stream(view.order_id), (event,)),)
+        if can_still_ship(view):
+            changes += on_order(view, PlaceHold(reason=HoldReason.SHOP_CHANGE, note="", by=by, at=now))
+        if self.change.suggests_refund:
+            changes += hold_replacements(context.linked.values(), event.summary(), by, now)
+        return changes
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         return earlier.find(ShopChangeDetected)[0].change is self.change

@@ -14,6 +14,8 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from orderwright.application.engine.order_runner import (
     AdvanceResult,
     Inputs,
@@ -22,6 +24,7 @@ from orderwright.application.engine.order_runner import (
     advance_order,
     view_of,
 )
+from orderwright.application.engine.replacement_orders import hold_requests, read_replacements
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import (
     AppendResult,
@@ -33,7 +36,7 @@ from orderwright.application.ports.store import (
     Transaction,
 )
 from orderwright.application.support.failpoints import reach
-from orderwright.domain.process import Policy, steps
+from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -80,6 +83,15 @@ class BatchProcessor:
         stock_streams = {
             order_id: self._required_stock(order_id, order_inputs, options) for order_id, order_inputs in inputs.items()
         }
+        originals = {
+            order_id: order_inputs
+            for order_id, order_inputs in inputs.items()
+            if self.orders[order_id].view.returns.by_number and self._may_hold_replacements(order_id, order_inputs)
+        }
+        for order_id, order_inputs in originals.items():  # separately, because the batch may contain a replacement
+            replacements = read_replacements(self.store, self.orders[order_id].view)
+            yield self._process_with_stock({order_id: order_inputs}, stock_streams[order_id], options, replacements)
+            inputs = {other: other_inputs for other, other_inputs in inputs.items() if other != order_id}
         without_stock = {
             order_id: order_inputs for order_id, order_inputs in inputs.items() if not stock_streams[order_id]
         }
@@ -140,6 +152,10 @@ class BatchProcessor:
             traceparent = _traceparent_of(events[order_id])
             self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy, traceparent)
 
+    def _may_hold_replacements(self, order_id: str, inputs: Inputs) -> bool:
+        synced = any(job.key.step is Step.SYNC for job, _ in inputs.responses)
+        return synced and bool(self.orders[order_id].view.returns.replacement_ids())
+
     def _required_stock(self, order_id: str, inputs: Inputs, options: RunnerOptions) -> set[str]:
         """Return the stock streams to lock for this order.
 
@@ -170,14 +186,18 @@ class BatchProcessor:
         return part
 
     def _process_with_stock(
-        self, inputs: Mapping[str, Inputs], streams: set[str], options: RunnerOptions
+        self,
+        inputs: Mapping[str, Inputs],
+        streams: set[str],
+        options: RunnerOptions,
+        replacements: Mapping[str, OrderView] | None = None,
     ) -> list[tuple[AdvanceResult, AppendResult]]:
         self.stock.read(streams)
         try:
             with self.store.transaction() as transaction:
-                book = self.stock.locked_book(transaction, streams, extra_locks=inputs)
+                book = self.stock.locked_book(transaction, streams, extra_locks=[*inputs, *(replacements or ())])
                 reach("in_stock_transaction")
-                outcome = self._append(transaction, inputs, options, self._context(book))
+                outcome = self._append(transaction, inputs, options, self._context(book), replacements)
                 reach("before_stock_commit")
         except BaseException:
             self.stock.evict(streams)
@@ -194,14 +214,26 @@ class BatchProcessor:
         return Context(now=self.store.now(), policy=self.policy, warehouses=self.warehouses, stock=book)
 
     def _append(
-        self, store: EventStore | Transaction, inputs: Mapping[str, Inputs], options: RunnerOptions, context: Context
+        self,
+        store: EventStore | Transaction,
+        inputs: Mapping[str, Inputs],
+        options: RunnerOptions,
+        context: Context,
+        replacements: Mapping[str, OrderView] | None = None,
     ) -> list[tuple[AdvanceResult, AppendResult]]:
+        """Advance the orders and append their events. With `replacements`, `inputs` has only their original order."""
         results = [
             advance_order(self.orders[order_id], order_inputs, context, options)
             for order_id, order_inputs in inputs.items()
         ]
         reach("before_append")
-        append_results = self._append_changes(store, results, options.owner)
+        if replacements and (holds := hold_requests(results[0], replacements, self.policy, context.now)):
+            append_results = store.append([results[0].append_request, *holds], holder=options.owner)[:1]
+            due = [(job.key.step, hold.lock) for hold in holds for job in hold.new_jobs if job.due is None]
+            due += [(Step.ALLOCATE, order_id) for hold in holds for order_id in hold.due_now]
+            results = [replace(results[0], wake_ups=(*results[0].wake_ups, *due))]
+        else:
+            append_results = self._append_changes(store, results, options.owner)
         for result, append_result in zip(results, append_results, strict=True):
             order_id = result.append_request.lock
             if append_result.outcome == "appended":

@@ -21,7 +21,7 @@ from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.submission import FieldError, content_hash
 from orderwright.application.support.json_stream_splitter import NumberedLine
 from orderwright.domain.id_encoding import decode_id, encode_id
-from orderwright.domain.order import OrderClosed, OrderPlaced
+from orderwright.domain.order import HoldPlaced, OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.process.events import ShopChange
 
@@ -93,10 +93,8 @@ class Importer:
             placed = imported.get(order.order_id)
             if placed is None or is_from_other_shop(order.shop_order_id, placed):
                 unknown.append((record, order))
-            elif order.change and (order.order_id not in closed or order.change is ShopChange.CANCELLED):
-                self._flag(FlagShopChange(order.order_id, change=order.change), batch.tally)
-            elif order.order_id not in closed:
-                batch.tally.warn(f"the order is now skipped because of its status, but {_STILL_ACTIVE}", order.order_id)
+            else:
+                self._flag_skipped(order, batch.tally, is_closed=order.order_id in closed)
         # These orders are not held, because forgetting an option such as --sku-from-name would hold every order.
         for order_id in sorted((imported.keys() - closed).intersection(batch.invalid)):
             batch.tally.warn(f"this version of the order was rejected, but {_STILL_ACTIVE}", order_id)
@@ -104,6 +102,13 @@ class Importer:
             if order_id in imported:
                 self._flag(FlagShopChange(order_id, change=ShopChange.EDITED, revision=reason), batch.tally)
         return unknown
+
+    def _flag_skipped(self, order: ShopOrder, tally: Tally, *, is_closed: bool) -> None:
+        for change in order.changes:
+            if change.suggests_refund or not is_closed:
+                self._flag(FlagShopChange(order.order_id, change=change), tally)
+        if not (order.changes or is_closed):
+            tally.warn(f"the order is now skipped because of its status, but {_STILL_ACTIVE}", order.order_id)
 
     def _compare(self, order: ValidOrder, placed: OrderPlaced, outcome: Outcome, tally: Tally) -> Outcome:
         submission, order_id = order.submission, decode_id(placed.order_id)
@@ -118,10 +123,18 @@ class Importer:
         return outcome
 
     def _flag(self, command: FlagShopChange, tally: Tally) -> None:
-        if self.handler.execute(command, actor="import").applied:
-            tally.flagged += 1
+        result = self.handler.execute(command, actor="import")
+        if not result.applied:
+            return
+        recorded = self.handler.load_order(encode_id(command.order_id)).view.process.shop_changes
+        if any(event.needs_review for event in recorded if event.change is command.change):
             advice = "see `orderwright attention list --kind shop_change`"
-            tally.warn(f"the order was {command.change.label} in the shop after its import; {advice}", command.order_id)
+        elif HoldPlaced.__name__ in result.events:
+            advice = "its replacement is on hold; see `orderwright attention list --kind hold`"
+        else:
+            return
+        tally.flagged += 1
+        tally.warn(f"the order was {command.change.label} in the shop after its import; {advice}", command.order_id)
 
     def _load(self, order_ids: Iterable[str]) -> tuple[Mapping[str, OrderPlaced], set[str]]:
         """Return those of the orders that were imported earlier, and the IDs of the closed ones."""

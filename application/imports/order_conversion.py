@@ -56,6 +56,7 @@ class ShopOrder:
         ordered_at: When the customer placed the order, if the export says so.
         order: The document to submit, or None if the order is skipped.
         skipped: Why the order must not be shipped, or None.
+        changes: The changes to report with `FlagShopChange` if this skipped order was submitted earlier.
         warnings: The optional values that were omitted or shortened.
     """
 
@@ -65,12 +66,8 @@ class ShopOrder:
     ordered_at: datetime | None = None
     order: dict[str, Any] | None = field(default=None, repr=False)
     skipped: SkipReason | None = None
+    changes: tuple[ShopChange, ...] = ()
     warnings: tuple[str, ...] = ()
-
-    @property
-    def change(self) -> ShopChange | None:
-        """The change to report with `FlagShopChange` if this skipped order was submitted earlier."""
-        return ShopChange.__members__.get(self.skipped.name) if self.skipped else None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,13 +156,15 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
                 )
     except CommandRefused as error:
         raise Refusal([FieldError(field=error.field or "order", reason=error.reason)], order_id=order_id) from error
+    skipped = min(blocking, key=list(SkipReason).index) if blocking else None
     return ShopOrder(
         order_id=order_id,
         shop_order_id=shop_id,
         shop_order_number=number,
         ordered_at=ordered_at,
         order=order,
-        skipped=min(blocking, key=list(SkipReason).index) if blocking else None,
+        skipped=skipped,
+        changes=_shop_changes(skipped, blocking),
         warnings=tuple(warnings),
     )
 
@@ -173,6 +172,12 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
 def is_tip(line: ExportedLine) -> bool:
     """Return whether the line is a tip, which Shopify lists among the products."""
     return line.digital and not line.sku and line.name.lower() in _TIP_NAMES
+
+
+def _shop_changes(skipped: SkipReason | None, reasons: set[SkipReason]) -> tuple[ShopChange, ...]:
+    if skipped is SkipReason.FULFILLED and SkipReason.PARTIALLY_REFUNDED in reasons:
+        return ShopChange.FULFILLED, ShopChange.PARTIALLY_REFUNDED
+    return (ShopChange[skipped.name],) if skipped and skipped.name in ShopChange.__members__ else ()
 
 
 def _lines_and_amounts(amounts: ExportedAmounts, payer: str, options: ImportOptions) -> dict[str, Any]:
@@ -246,7 +251,10 @@ def _pickup_store(method: str, stores: tuple[str, ...], warnings: list[str]) -> 
 
     store = max((store for store in stores if words(store) in words(method)), key=len, default="")
     if not store and len(stores) > 1:
-        warnings.append(f"the pickup method names none of the warehouses, so the pickup is at {stores[0]}")
+        warnings.append(
+            f"the pickup method names none of the warehouses; the pickup defaults to {stores[0]}, but if a warehouse "
+            "service receives the order, its stock can come from any warehouse"
+        )
     return store
 
 

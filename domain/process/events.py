@@ -144,14 +144,23 @@ class ShopChange(StrEnum):
         """The words that complete "the order was"."""
         return "marked as unpaid" if self is ShopChange.UNPAID else self.replace("_", " ")
 
+    @property
+    def suggests_refund(self) -> bool:
+        """Whether the shop may have paid money back to the customer."""
+        return self in {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED}
 
-class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True):
-    """The order changed in the shop after its import. `revision` is a hash that distinguishes one edit from another."""
+
+class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The order changed in the shop after its import. `revision` is a hash that distinguishes one edit from another.
+
+    `needs_review` is false for a refund after everything shipped, which the needs-attention list omits.
+    """
 
     change: ShopChange
     revision: str
     by: str
     at: datetime
+    needs_review: bool = True
 
     def summary(self) -> str:
         return f"{self.change.label} in the shop"

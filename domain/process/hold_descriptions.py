@@ -5,6 +5,7 @@ The explanations never quote the notes that staff typed, because those may conta
 
 from collections.abc import Iterator
 
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA
@@ -23,15 +24,15 @@ def hold_cause(view: OrderView, reason: HoldReason) -> str:
         if code == "payment_of_another_order":
             return "its payment belongs to another order"
         return f"the payment was declined ({code})"
+    if reason is HoldReason.PAYMENT_REVIEW and view.returns.link:
+        return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
     if reason is HoldReason.PAYMENT_REVIEW:
         refunded = payment.refunded_externally(total.currency)
         cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
         return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
     if reason is HoldReason.BUSINESS_RULE and reason in view.order.holds:  # rules receive no personal data
         return dict(view.order.rule_holds).get(view.order.holds[reason].ordinal, "")
-    if reason is HoldReason.SHIPPING_LABEL:
-        return "; ".join(_label_problems(view))
-    return ""
+    return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
 def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:

@@ -244,8 +244,7 @@ def _shortfall(view: OrderView) -> Iterator[Item]:
             key=key,
             tag=f"{format_money(amount)} short",
             problem=f"Goods shipped, but {format_money(amount)} was {cause}",
-            action=_replacement_warning(view)
-            + "Recover the goods or the money, or accept the loss; then dismiss this item.",
+            action="Recover the goods or the money, or accept the loss; then dismiss this item.",
             command=_command(view, "attention dismiss", f"{key} --reason ..."),
             amount=amount,
         )
@@ -259,17 +258,10 @@ def _disputes(view: OrderView) -> Iterator[Item]:
                 key=f"dispute-{number}",
                 tag="disputed",
                 problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
-                action=_replacement_warning(view)
-                + "Respond at the payment provider before its deadline, then dismiss this item.",
+                action="Respond at the payment provider before its deadline, then dismiss this item.",
                 command=_command(view, "attention dismiss", f"dispute-{number} --reason ..."),
                 amount=dispute.amount,
             )
-
-
-def _replacement_warning(view: OrderView) -> str:
-    """A replacement order has no payment of its own, so a dispute or refund does not stop it."""
-    names = ", ".join(shell_quote_id(s.replacement_id) for s in view.returns.settlements() if s.replacement_id)
-    return f"Hold any replacement order that has not shipped ({names}). " if names else ""
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:
@@ -373,7 +365,7 @@ def _voided_labels(view: OrderView) -> Iterator[Item]:
 
 def _shop_changes(view: OrderView) -> Iterator[Item]:
     """Yield the changes made in the shop, unless the order was cancelled before anything shipped."""
-    for number, (change, _) in enumerate(view.process.shop_changes, 1):
+    for number, change in enumerate((event.change for event in view.process.shop_changes if event.needs_review), 1):
         key = f"shop-{number}"
         action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
         command = _command(view, "attention dismiss", f"{key} --reason ...")

@@ -22,7 +22,6 @@ from orderwright.domain.process.events import (
     MoneyOwedSettled,
     OutsideRefundApproved,
     ProcessEvent,
-    ShopChange,
     ShopChangeDetected,
     StepDiscarded,
     StepEvent,
@@ -54,7 +53,7 @@ class Process(Struct, frozen=True, kw_only=True):
     discarded: frozenset[LocalJobKey] = frozenset()
     rejected_emails: tuple[str, ...] = ()
     dismissed: frozenset[str] = frozenset()
-    shop_changes: tuple[tuple[ShopChange, str], ...] = ()
+    shop_changes: tuple[ShopChangeDetected, ...] = ()
     outside_refunds: tuple[OutsideRefundApproved, ...] = ()
     settled: Mapping[Debt, int] = field(default_factory=dict)
 
@@ -167,7 +166,7 @@ def evolve_process(process: Process, event: ProcessEvent) -> Process:
         case AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
         case ShopChangeDetected():
-            return replace(process, shop_changes=(*process.shop_changes, (event.change, event.revision)))
+            return replace(process, shop_changes=(*process.shop_changes, event))
         case OutsideRefundApproved():
             return replace(process, outside_refunds=(*process.outside_refunds, event))
         case MoneyOwedSettled():

@@ -52,6 +52,17 @@ def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool
     return captured <= payment.captured_on(reference) and not ended_early
 
 
+def reverses_payment(payment: payments.Payment, event: object) -> bool:
+    """Return whether the event is an open or lost dispute, or a refund at the provider. `payment` includes it."""
+    match event:
+        case payments.RefundedExternally(reference=reference):
+            return not payment.external_refunds[reference].of_rejected
+        case payments.Disputed(reference=reference) | payments.DisputeDecided(reference=reference):
+            return payment.disputes[reference].lost is not False
+        case _:
+            return False
+
+
 def _unused_payments(view: OrderView, states: Mapping[str, PaymentState]) -> Iterator[payments.UnusedPayment]:
     for token, state in states.items():
         if state.reference not in view.payment.accepted and (state.capturable or state.awaiting_customer):
@@ -85,14 +96,10 @@ def _holds(
                 yield HoldReason.AWAITING_PAYMENT, note
             case payments.CapturedExternally() if unshipped and kept > total.amount:
                 yield HoldReason.PAYMENT_REVIEW, f"overpaid: {amounts}"
-            case payments.RefundedExternally(amount=amount, reference=reference) if (
-                unshipped and not view.payment.external_refunds[reference].of_rejected
-            ):
+            case payments.RefundedExternally(amount=amount) if unshipped and reverses_payment(view.payment, event):
                 note = f"{format_money(amount)} refunded at the provider, {format_money(total)} ordered"
                 yield HoldReason.PAYMENT_REVIEW, note
-            case payments.Disputed(reference=reference) | payments.DisputeDecided(reference=reference) if (
-                unshipped and view.payment.disputes[reference].lost is not False
-            ):
+            case payments.Disputed() | payments.DisputeDecided() if unshipped and reverses_payment(view.payment, event):
                 yield HoldReason.HIGH_RISK_OF_FRAUD, event.summary()
             case _:
                 pass

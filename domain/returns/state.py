@@ -112,6 +112,9 @@ class Returns(Struct, frozen=True, kw_only=True):
     def settlements(self) -> list[ReturnSettled]:
         return [item.settlement for item in self.by_number.values() if item.settlement]
 
+    def replacement_ids(self) -> list[str]:
+        return [settled.replacement_id for settled in self.settlements() if settled.replacement_id]
+
     def claimed(self, parcel: int | None) -> Counter[int]:
         """Return the quantities in the claims for a parcel or, with None, for cancelled replacement units."""
         claims = [item.claim for item in self.by_number.values() if item.claim and item.claim.parcel == parcel]

@@ -211,7 +211,13 @@ SHAPES |= {
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
     "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
-    "ShopChangeDetected": {"change": "nonblank", "revision": "text", "by": "nonblank", "at": "timestamp"},
+    "ShopChangeDetected": {
+        "change": "nonblank",
+        "revision": "text",
+        "by": "nonblank",
+        "at": "timestamp",
+        "needs_review?": "flag",
+    },
     "MoneyOwedSettled": {"debt": {"outside", "overpayment", "external_refund"}, "amount": MONEY, **_DECIDED_2},
     "OutsideRefundApproved": {
         "amount": MONEY,

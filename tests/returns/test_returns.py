@@ -203,10 +203,10 @@ def test_a_dispute_blocks_the_settlement(stripe, resolution):
 
 
 @pytest.mark.parametrize("action", ["dispute", "stripe_refund"])
-def test_money_that_is_taken_back_after_an_exchange_names_the_replacement(stripe, action):
+def test_money_that_is_taken_back_after_an_exchange_holds_the_backordered_replacement(stripe, action):
     settle(stripe, "replace", skus={1: "sold-out"})
     run_actions(stripe, f"{action}; poll")
-    assert "o1-R1" in order_items(stripe.shop.view("o1"))[0].action
+    assert "check the original order o1" in order_items(stripe.shop.view("o1-R1"))[0].problem
 
 
 def test_a_failed_refund_at_stripe_that_staff_paid_another_way_is_an_earlier_refund(stripe):

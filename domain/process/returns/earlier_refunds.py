@@ -38,5 +38,4 @@ def refunded_at_provider(view: OrderView) -> int:
 
 def refunded_in_shop(view: OrderView) -> ShopChange | None:
     """Return the latest imported change that suggests a refund in the shop. Its amount is not known."""
-    refunds = {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED}
-    return next((change for change, _ in reversed(view.process.shop_changes) if change in refunds), None)
+    return next((event.change for event in reversed(view.process.shop_changes) if event.change.suggests_refund), None)

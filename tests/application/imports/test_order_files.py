@@ -163,6 +163,12 @@ def test_the_pickup_method_selects_the_store(path):
     assert read(write_rows(path, rows), stores=("MAIN", "OLD_TOWN")).first_orders[0]["pickup_at"] == "OLD_TOWN"
 
 
+def test_the_warning_for_an_unnamed_store_covers_a_warehouse_service(path):
+    preview = read(write_rows(path, shopify_rows({"Shipping Method": "Local pickup"})), stores=("MAIN", "OLD_TOWN"))
+    assert "pickup_at" not in preview.first_orders[0]
+    assert "defaults to MAIN, but if a warehouse service receives" in str(preview.report.warnings)
+
+
 def test_the_latest_version_of_a_json_order_counts(path):
     versions = [
         shopify_order(updated_at="2026-01-02", cancelled_at="2026-01-02"),

@@ -3,12 +3,16 @@
 from datetime import UTC, datetime
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake
 from orderwright.application.submission.parse import encode_order, parse_order
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.imports import from_woocommerce
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.application.imports.exports import woocommerce_order
+from tests.memory.customer_keys import MemoryPersonKeys
 from tests.memory.store import MemoryStore
 
 ELSEWHERE = {"ship_to": {"name": "Test Customer", "street": "2 Other Street", "city": "Cork", "country": "IE"}}
@@ -64,6 +68,30 @@ def test_another_shops_order_with_the_same_number_is_accepted(store, first, seco
     submit(store, "a-", first)
     assert submit(store, "b-", second) == Accepted(order_id="b-7")
     assert submit(store, "b-", second) == AlreadyKnown(order_id="b-7")
+
+
+def undated(sku="CUP", amount=1000):
+    amounts = {"total": amount, "shipping": 0, "tax": 0, "settled": [{"by": "shop", "amount": amount}]}
+    return UNDATED | amounts | {"lines": [{"sku": sku, "quantity": 1, "amount": amount}]}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ({}, {}, AlreadyKnown(order_id="a-7")),
+        (undated(), undated(), AlreadyKnown(order_id="a-7")),
+        (undated(), undated() | ELSEWHERE, AlreadyKnown(order_id="a-7")),  # the erased address cannot be compared
+        (undated(), undated(sku="POT"), Accepted(order_id="b-7")),
+        (undated(), undated(amount=2000), Accepted(order_id="b-7")),
+    ],
+)
+def test_an_erased_customers_order_is_matched_by_its_time_or_its_skus_and_total(store, first, second, expected):
+    keys = MemoryPersonKeys()
+    submit(store, "a-", first, key_store=EnvelopeKeyStore(keys, MasterKeys([])), clock=lambda: 0)
+    owner = store.read_orders(["a-7"])[0].event.person.owner
+    keys.rows[owner] = replace(keys.rows[owner], wrapped=None, lookup=None, emails=())
+    assert submit(store, "b-", second, key_store=EnvelopeKeyStore(keys, MasterKeys([])), clock=lambda: 0) == expected
+    assert store.head() == 1 + isinstance(expected, Accepted)
 
 
 def test_an_order_with_another_shops_prefix_is_not_mistaken_for_that_shops_order(store):

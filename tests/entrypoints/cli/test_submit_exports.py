@@ -78,6 +78,32 @@ def test_a_shipped_order_is_reported_with_the_shops_ids_and_flagged_only_if_canc
     assert "Goods have shipped" in operator.items()[0].action
 
 
+@pytest.mark.parametrize("status", ["refunded", "partially_refunded"])
+def test_a_refund_after_shipment_is_not_listed_but_settlement_requires_a_decision(operator, submit, status):
+    submit(shopify_order())
+    assert shipments(operator)
+    for _ in range(2):
+        assert "flagged" not in submit(shopify_rows({"Financial Status": status, "Fulfillment Status": "fulfilled"}))
+    assert operator.items() == []
+    assert operator.shop.event_types("%231051").count("ShopChangeDetected") == 1
+    operator.run("returns create '#1051' --all")
+    receive = "returns receive '#1051' 1 --write-off --exchange"
+    assert "refunded in the shop" in operator.run(receive, 3).stderr
+    operator.run(f"{receive} --earlier-refunds ignore")
+
+
+def test_a_refund_after_shipment_holds_the_replacement(operator, submit):
+    submit(shopify_order())
+    shipped = shipments(operator)
+    operator.run("parcels reship '#1051' --problem damaged")
+    assert submit(shopify_order(financial_status="partially_refunded", fulfillment_status="fulfilled"))["flagged"] == 1
+    assert len(shipments(operator)) == len(shipped)
+    [item] = operator.items()
+    assert "check the original order #1051" in item.problem
+    operator.run(item.command)
+    assert len(shipments(operator)) > len(shipped)
+
+
 def test_another_shops_order_needs_a_prefix(submit):
     submit(shopify_rows())
     assert submit(shopify_order(id=77), code=1) == {"refused": 1}

@@ -11,6 +11,7 @@ from urllib.error import HTTPError
 import msgspec
 import pytest
 
+from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import ShipParcel
 from orderwright.application.commands.payments import (
@@ -66,12 +67,12 @@ class OneOrder(Shop):
                 for run in self.store.runs()
             ):
                 return
-            self.wake(self.workers[0], "o1")
+            self.wake(self.workers[0], *sorted({job.key.order_id for job in self.store.runs()}))
             step_once(self.workers[0])
         pytest.fail(f"jobs keep running: {self.store.runs()} {self.event_types('o1')[-12:]}")
 
-    def do(self, command, **fields):
-        self.handler.execute(command("o1", **fields), actor="ada")
+    def do(self, command, order_id="o1", **fields):
+        self.handler.execute(command(order_id, **fields), actor="ada")
         self.run()
 
     def wait(self, **duration):
@@ -91,8 +92,8 @@ class OneOrder(Shop):
     def summary(self):
         return fold_order(sorted(self.store.read_orders(["o1"]), key=lambda row: row.position))
 
-    def picking(self):
-        return [number for number, parcel in self.view("o1").fulfillments.items() if parcel.picking]
+    def picking(self, order_id="o1"):
+        return [number for number, parcel in self.view(order_id).fulfillments.items() if parcel.picking]
 
     def ship(self):
         [parcel] = self.picking()
@@ -152,6 +153,33 @@ def test_an_order_that_never_waits_is_never_read(shop, checkout):
     shop.notify()
     assert shop.kept() == TOTAL
     assert not shop.world.requests(ReadPayments)
+
+
+@pytest.mark.parametrize("action", [refund, dispute])
+def test_a_refund_or_dispute_holds_unshipped_replacements_once(shop, action):
+    payment, unshipped = shop.submit(shop.paid()), ("o1-R1-R1", "o1-R2")
+    shop.ship()
+    for line in (1, 2):
+        shop.do(ResolveParcel, problem="damaged", resolution="replace", lines={line: 1})
+    shop.do(ShipParcel, "o1-R1", parcel=1)
+    shop.do(ResolveParcel, "o1-R1", problem="damaged", resolution="replace")
+    action(shop.account, payment)
+    shop.notify()
+    assert not shop.view("o1-R1").order.holds
+    for order_id in unshipped:
+        assert (list(shop.view(order_id).order.holds), shop.picking(order_id)) == (["PAYMENT_REVIEW"], [])
+        shop.do(ReleaseOrder, order_id)
+    shop.do(SyncPayment)
+    assert all(map(shop.picking, unshipped))
+
+
+def test_a_refund_made_through_orderwright_does_not_hold_a_replacement(shop):
+    shop.submit(shop.paid())
+    shop.ship()
+    shop.do(ResolveParcel, problem="damaged", resolution="replace", lines={1: 1})
+    shop.do(RefundOrder, lines={2: 1})
+    shop.do(SyncPayment)
+    assert (shop.kept(), shop.picking("o1-R1")) == (CUPS_AND_SHIPPING, [1])
 
 
 @pytest.mark.parametrize("wait", ["submission", "backorder", "preorder", "hold", "pick list", "webhook"])

@@ -1,0 +1,26 @@
+"""Build the append request for a change to an order that none of the order's own jobs made."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.ports.store import AppendRequest, Meta
+
+
+def build_append_request(
+    before: LoadedOrder,
+    after: LoadedOrder,
+    events: Sequence[tuple[str, Any]],
+    meta: Meta,
+    other_versions: Mapping[str, int],
+) -> AppendRequest:
+    """Return a request that stores the events and updates the jobs. `other_versions` adds version checks."""
+    return AppendRequest(
+        lock=before.view.order_id,
+        expected={stream: 0 for stream, _ in events} | dict(before.view.versions) | dict(other_versions),
+        events=events,
+        meta=meta,
+        new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in before.desired_jobs),
+        dropped=sorted(before.desired_jobs.keys() - after.desired_jobs.keys()),
+        due_now=after.expedited(before.desired_jobs),
+    )

@@ -1,0 +1,49 @@
+"""Load an order's replacements, and build the requests that hold them together with a payment sync."""
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from msgspec.structs import replace
+
+from orderwright.application.engine.append_requests import build_append_request
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.engine.order_runner import AdvanceResult, LoadedOrder
+from orderwright.application.ports.store import AppendRequest, EventReader
+from orderwright.domain.process import OrderView, Policy, extend, order_stream, payment_stream
+from orderwright.domain.process.payment_sync import reverses_payment
+from orderwright.domain.process.returns.replacement_holds import hold_replacements
+
+
+def read_replacements(store: EventReader, view: OrderView) -> dict[str, OrderView]:
+    """Return the order's replacements by ID, including replacements of replacements."""
+    found: dict[str, OrderView] = {}
+    views = [view]
+    while order_ids := [order_id for parent in views for order_id in parent.returns.replacement_ids()]:
+        views = read_views(store, order_ids)
+        found |= {replacement.order_id: replacement for replacement in views}
+    return found
+
+
+def hold_requests(
+    result: AdvanceResult, replacements: Mapping[str, OrderView], policy: Policy, now: datetime
+) -> list[AppendRequest]:
+    """Return the requests to append after the result's own, if it records a dispute or a refund at the provider.
+
+    Each request expects the new version of the original's payment stream, so the store applies all requests or none.
+    A replacement that needs no hold still gets a version check, because staff may be releasing or replacing it.
+    """
+    view, original = result.order.view, result.append_request
+    causes = [event.summary() for _, event in original.events if reverses_payment(view.payment, event)]
+    if not causes:
+        return []
+    stream, requests = payment_stream(view.order_id), []
+    version = view.versions[stream]
+    for order_id, replacement in replacements.items():
+        changes = hold_replacements([replacement], causes[-1], "payment", now)
+        events: list[tuple[str, Any]] = [(name, event) for name, new in changes for event in new]
+        held = extend(replacement, order_stream(order_id), [event for _, event in events])
+        before, after = LoadedOrder.of(replacement, policy), LoadedOrder.of(held, policy)
+        meta = replace(original.meta, command_id=f"linked:{order_id}:{stream}:{version}", correlation_id=order_id)
+        requests.append(build_append_request(before, after, events, meta, {stream: version}))
+    return requests

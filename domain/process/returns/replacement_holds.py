@@ -1,0 +1,19 @@
+"""Hold replacement orders if the payment for the original order is disputed or refunded outside Orderwright."""
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.shop_changes import can_still_ship
+from orderwright.domain.process.steps.context import Changes, on_order
+
+
+def hold_replacements(replacements: Iterable[OrderView], cause: str, by: str, now: datetime) -> Changes:
+    """Return the events that hold each replacement with unshipped goods. `cause` must not contain personal data."""
+    changes: Changes = ()
+    for view in filter(can_still_ship, replacements):
+        note = f"original order {decode_id(view.paid_order_id())}: {cause}"
+        changes += on_order(view, PlaceHold(reason=HoldReason.PAYMENT_REVIEW, note=note, by=by, at=now))
+    return changes
