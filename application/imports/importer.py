@@ -6,7 +6,7 @@ If an order was imported earlier and has since changed in the shop, it is flagge
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC
+from datetime import UTC, tzinfo
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.shop_changes import FlagShopChange
@@ -14,7 +14,7 @@ from orderwright.application.imports.converted_batch import ConvertedBatch, Vali
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-from orderwright.application.intake.imported_orders import ImportedOrders, is_from_other_shop
+from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, is_from_other_shop
 from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSettings, store_with_retries
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.ports.store import NO_STREAM
@@ -31,7 +31,7 @@ _OTHER_SHOP = FieldError(
 _OTHER_TOTAL = FieldError(field="total", reason="differs from the total of the order that was imported earlier")
 _OTHER_ID = (
     "the order was already imported under another ID, which it keeps; use the same --id-prefix for every import "
-    "from a shop"
+    "from a shop. If this is another shop, give it a different `shop` name in its mapping"
 )
 _STILL_ACTIVE = "the version imported earlier is still active; to stop it, use `orderwright orders hold`"
 
@@ -44,6 +44,7 @@ class Importer:
     intake: Acceptor
     handler: CommandHandler
     settings: SubmitSettings
+    zone: tzinfo
 
     def submit_all(
         self, *, rejects: Writer | None, on_progress: Callable[[SubmitReport], None], stop: Stop
@@ -85,7 +86,7 @@ class Importer:
 
     def _flag_unsubmitted(self, batch: ConvertedBatch) -> list[tuple[NumberedLine, ShopOrder]]:
         """Flag imported orders that are now skipped or do not add up. Return the other skipped orders."""
-        earlier = ImportedOrders(self.handler.store, [order.shop_order_number for _, order in batch.skipped])
+        earlier = ImportedOrders(self.handler.store, [order.shop_order_number for _, order in batch.skipped], self.zone)
         skipped = [(record, _with_stored_id(order, earlier)) for record, order in batch.skipped]
         imported, closed = self._load([*(order.order_id for _, order in skipped), *batch.mismatched, *batch.invalid])
         unknown = []
@@ -150,5 +151,8 @@ class Importer:
 
 def _with_stored_id(order: ShopOrder, earlier: ImportedOrders) -> ShopOrder:
     ordered_at = order.ordered_at and order.ordered_at.astimezone(UTC).replace(microsecond=0)  # as it is stored
-    order_id = earlier.stored_id(order.order_id, order.shop_order_number, order.shop_order_id, ordered_at)
+    reference = ShopReference(
+        shop=order.shop, number=order.shop_order_number, shop_order_id=order.shop_order_id, ordered_at=ordered_at
+    )
+    order_id = earlier.stored_id(order.order_id, reference)
     return order if order_id == order.order_id else replace(order, order_id=order_id)

@@ -51,6 +51,7 @@ class ShopOrder:
 
     Attributes:
         order_id: The order's ID in Orderwright, including any prefix.
+        shop: The name of the shop or its platform.
         shop_order_id: The shop's internal ID, or the order number if the export has no other ID.
         shop_order_number: The order ID without the prefix.
         ordered_at: When the customer placed the order, if the export says so.
@@ -61,6 +62,7 @@ class ShopOrder:
     """
 
     order_id: str
+    shop: str = ""
     shop_order_id: str = ""
     shop_order_number: str = ""
     ordered_at: datetime | None = None
@@ -86,7 +88,6 @@ class ImportOptions:
 class Details:
     """Everything about an exported order except its IDs, date, status and amounts."""
 
-    shop: str
     ship_to: Mapping[str, str]
     bill_to: Mapping[str, str]
     shipping_method: str
@@ -103,6 +104,7 @@ class Details:
 class ExportedOrder(ABC):
     """One order in a shop's format. Each method may raise `CommandRefused`."""
 
+    shop: str
     date_format = ""
 
     @abstractmethod
@@ -143,9 +145,11 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
             details = exported.details()
             order = {
                 "order_id": order_id,
+                "shop": exported.shop,
+                "channel": exported.shop,
                 "shop_order_id": shop_id,
                 "shop_order_number": number,
-                **_lines_and_amounts(exported.amounts(), details.shop + (UNPAID_SUFFIX if reasons else ""), options),
+                **_lines_and_amounts(exported.amounts(), exported.shop + (UNPAID_SUFFIX if reasons else ""), options),
                 **_optional_fields(details, options, warnings),
             }
             if ordered_at:
@@ -159,6 +163,7 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
     skipped = min(blocking, key=list(SkipReason).index) if blocking else None
     return ShopOrder(
         order_id=order_id,
+        shop=exported.shop,
         shop_order_id=shop_id,
         shop_order_number=number,
         ordered_at=ordered_at,
@@ -229,7 +234,7 @@ def _optional_fields(details: Details, options: ImportOptions, warnings: list[st
         "note": details.note[:1000],
         "gift_message": details.gift_message,
         "language": details.language,
-        "channel": as_label(details.channel) or details.shop,
+        "channel": as_label(details.channel),
         "tags": details.tags and [label for tag in details.tags.split(",") if (label := as_label(tag))][:MAX_PARTS],
     }
     for name, warning in (

@@ -67,7 +67,7 @@ class TableOrder(ExportedOrder):
 
     def __init__(self, layout: Layout, rows: Sequence[Cells], *, encoding_guessed: bool = False) -> None:
         self._layout, self._mapping = layout, layout.mapping
-        self.date_format = layout.mapping.date_format
+        self.shop, self.date_format = layout.mapping.shop, layout.mapping.date_format
         self._rows = rows
         self._encoding_guessed = encoding_guessed
         self._currency = ""
@@ -123,7 +123,6 @@ class TableOrder(ExportedOrder):
             self._check_encoding(ship_to)
         without_address = not ship_to and bool(method) and not re.search("[1-9]", field("shipping", ""))
         return Details(
-            shop=mapping.shop,
             ship_to=ship_to,
             bill_to=self._address(layout.bill_to),
             shipping_method=method,

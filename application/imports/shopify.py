@@ -30,6 +30,8 @@ _FULFILLMENT_STATUSES = {
 class ShopifyOrder(ExportedOrder):
     """A Shopify order. Amounts are in the currency that the customer paid, and reflect edits to the order."""
 
+    shop = "Shopify"
+
     def __init__(self, order: JsonObject) -> None:
         self._order = order
 
@@ -89,7 +91,6 @@ class ShopifyOrder(ExportedOrder):
         order, ship_to = self._order, self._order.child("shipping_address")
         methods = [line for line in order.children("shipping_lines") if not line.flag("is_removed")]
         return Details(
-            shop="Shopify",
             ship_to=_address(ship_to),
             bill_to=_address(order.child("billing_address")),
             shipping_method=methods[0].text("title") if methods else "",

@@ -34,6 +34,8 @@ class WooCommerceOrder(ExportedOrder):
     The API gives amounts after discounts and before tax, even if the shop's prices include tax.
     """
 
+    shop = "WooCommerce"
+
     def __init__(self, order: JsonObject) -> None:
         self._order = order
 
@@ -93,7 +95,6 @@ class WooCommerceOrder(ExportedOrder):
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")
         return Details(
-            shop="WooCommerce",
             ship_to=_address(shipping if shipping.text("address_1", "address_2", "city") else billing),
             bill_to=_address(billing),
             shipping_method=methods[0].text("method_title") if methods else "",

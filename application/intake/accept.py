@@ -17,7 +17,7 @@ from time import monotonic
 import structlog
 from msgspec.structs import replace
 
-from orderwright.application.intake.imported_orders import ImportedOrders, placement_command_id
+from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, placement_command_id
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
@@ -128,7 +128,7 @@ class Intake:
 
     def _accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
         if numbers := [order.shop_order_number for order in batch if order.shop_order_number]:
-            imported = ImportedOrders(self._store, numbers)
+            imported = ImportedOrders(self._store, numbers, self._zone)
             batch = [self._with_stored_id(order, imported) for order in batch]
         for order in batch:
             self._validate_payment(order)
@@ -149,13 +149,13 @@ class Intake:
 
     def _with_stored_id(self, order: OrderSubmission, imported: ImportedOrders) -> OrderSubmission:
         """Give an imported order the ID of its first import, so that it counts as a resubmission."""
-        order_id = imported.stored_id(
-            order.order_id,
-            order.shop_order_number or "",
-            order.shop_order_id or "",
-            order.ordered_at,
-            partial(self._has_same_shipment, order),
+        reference = ShopReference(
+            shop=order.shop or "",
+            number=order.shop_order_number or "",
+            shop_order_id=order.shop_order_id or "",
+            ordered_at=order.ordered_at,
         )
+        order_id = imported.stored_id(order.order_id, reference, partial(self._has_same_shipment, order))
         return order if order_id == order.order_id else order.model_copy(update={"order_id": order_id})
 
     def _has_same_shipment(self, order: OrderSubmission, placed: OrderPlaced) -> bool:
@@ -218,7 +218,7 @@ class Intake:
         view = OrderView(
             order_id=placed.order_id, order=orders.DECIDER.fold(events), versions={stream: NO_STREAM + len(events)}
         )
-        command = placement_command_id(placed)
+        command = placement_command_id(placed, self._zone)
         return AppendRequest(
             lock=placed.order_id,
             expected={stream: NO_STREAM},

@@ -234,13 +234,16 @@ class OrderSubmission(Part):
         Timestamp | None,
         Field(description="Time at which the customer placed the order.", examples=["2026-12-06T10:37:31-05:00"]),
     ] = None
+    shop: Annotated[
+        Label | None, Field(description="Name of the shop that an imported order came from.", examples=["Shopify"])
+    ] = None
     shop_order_id: Annotated[
         Key | None,
         Field(description="An imported order's ID in the shop, for the shipments report.", examples=["6798481555755"]),
     ] = None
     shop_order_number: Annotated[
         Key | None,
-        Field(description="An imported order's `order_id` without a prefix, to detect duplicates.", examples=["#1051"]),
+        Field(description="Order number shown in the shop, used to detect repeated imports.", examples=["#1051"]),
     ] = None
     channel: Annotated[Label | None, Field(description="Sales channel.", examples=["web", "Amazon.de"])] = None
     tags: Annotated[tuple[Label, ...], Field(max_length=MAX_PARTS, description="Custom tags.")] = ()

@@ -25,7 +25,16 @@ from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import NO_ADDRESS, Address, Money, OrderLine
 
 _ADDRESS_SEPARATORS = re.compile(r"[\s,.]")
-_UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax", "shop_order_id", "shop_order_number"}
+_UNHASHED_FIELDS = {
+    "channel",
+    "language",
+    "tags",
+    "fields",
+    "shipping_tax",
+    "shop",
+    "shop_order_id",
+    "shop_order_number",
+}
 """Fields that may differ in a resubmission. For example, a shop may start to send `shipping_tax` for older orders."""
 
 
@@ -107,6 +116,7 @@ def to_placed(
         tags=order.tags,
         letters=optional_emails,
         amount_step=amount_step,
+        shop=order.shop or "",
         shop_order_id=order.shop_order_id or "",
         shop_order_number=canonical_number(order.shop_order_number or ""),
         pickup_at=order.pickup_at or "",

@@ -109,7 +109,8 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     smallest increment, in minor units, in which the gateway can capture or refund money.
 
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
-    for the order. `pickup_at` is the warehouse at which the customer collects the order.
+    for the order. `pickup_at` is the warehouse at which the customer collects the order. `shop`, `shop_order_id` and
+    `shop_order_number` identify an imported order in the shop that it came from.
     """
 
     SCHEMA = 5
@@ -138,6 +139,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     letters: tuple[OptionalEmail, ...] = ()
     amount_step: int = 1
     pickup_at: str = ""
+    shop: str = ""
     shop_order_id: str = ""
     shop_order_number: str = ""
 

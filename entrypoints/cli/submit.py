@@ -67,7 +67,7 @@ def submit(  # noqa: PLR0913 - one argument per option
         bool, typer.Option("--dry-run", help="validate the file and preview the parsed orders, without submitting them")
     ] = False,
 ) -> int:
-    """Submit orders from a file. Safe to repeat, because orders are deduplicated by ID.
+    """Submit orders from a file. Safe to repeat, because orders that were submitted earlier are not stored again.
 
     Exit codes: 0 all accepted or skipped, 4 some accepted, 1 none accepted, 5 database unreachable,
     130 interrupted.
@@ -125,7 +125,9 @@ def _submit(
 def _importer(runtime: "Runtime", intake: "Intake", export: "OrderFile", settings: "SubmitSettings") -> "Importer":
     from orderwright.application.imports.importer import Importer
 
-    return Importer(file=export, intake=intake, handler=runtime.handler(), settings=settings)
+    return Importer(
+        file=export, intake=intake, handler=runtime.handler(), settings=settings, zone=runtime.settings.zone
+    )
 
 
 def _is_large(source: "FileIO") -> bool:

@@ -335,6 +335,7 @@ SHAPES_5: dict[str, dict[str, Any]] = {
     "OrderPlaced": {
         **SHAPES_4["OrderPlaced"],
         "pickup_at?": "nonblank",
+        "shop?": "nonblank",
         "shop_order_id?": "nonblank",
         "shop_order_number?": "nonblank",
     }

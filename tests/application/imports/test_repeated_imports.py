@@ -1,6 +1,7 @@
 """Test that an order is recognized under another ID prefix, and that the orders of two shops stay apart."""
 
 from datetime import UTC, datetime
+from zoneinfo import ZoneInfo
 
 import pytest
 from msgspec.structs import replace
@@ -18,6 +19,7 @@ from tests.memory.store import MemoryStore
 ELSEWHERE = {"ship_to": {"name": "Test Customer", "street": "2 Other Street", "city": "Cork", "country": "IE"}}
 UNDATED = {"ordered_at": None}
 MIDNIGHT = {"ordered_at": "2026-01-05T00:00:00+05:30"}
+HALF_HOUR = {"ordered_at": "2026-01-05T10:30:00Z"}
 PICKUP = {"ship_to": None, "service": "pick-up"}
 
 
@@ -29,7 +31,9 @@ def store():
 def submit(store, prefix, changes=(), **options):
     exported = woocommerce_order(id=7, date_created_gmt="2026-01-05T10:11:12")
     order = from_woocommerce(exported, id_prefix=prefix, sku_from_name=True).order | dict(changes)
-    [outcome] = Intake(store, lambda _: None, **options).accept([parse_order(encode_order(order))])
+    [outcome] = Intake(store, lambda _: None, zone=ZoneInfo("Asia/Kolkata"), **options).accept(
+        [parse_order(encode_order(order))]
+    )
     return outcome
 
 
@@ -39,6 +43,7 @@ def submit(store, prefix, changes=(), **options):
         ({}, {}),
         ({}, ELSEWHERE),
         ({}, MIDNIGHT),
+        (HALF_HOUR, HALF_HOUR | ELSEWHERE),
         ({}, {"ordered_at": "2026-01-05T10:11:00+05:30"}),
         (UNDATED, UNDATED),
         (PICKUP, PICKUP),
@@ -61,6 +66,7 @@ def test_the_same_order_is_stored_once(store, first, second):
         (MIDNIGHT, MIDNIGHT | ELSEWHERE),
         (UNDATED, UNDATED | ELSEWHERE),
         (MIDNIGHT | PICKUP, MIDNIGHT | PICKUP),
+        ({"shop": "North"}, {"shop": "South"}),
         ({"shop_order_id": "501"}, {"shop_order_id": "502"}),
     ],
 )

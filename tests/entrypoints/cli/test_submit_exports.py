@@ -1,6 +1,7 @@
 """Test submitting order exports from shop platforms through the CLI, on a real database."""
 
 import json
+from importlib.resources import files
 from pathlib import Path
 
 import pytest
@@ -120,6 +121,21 @@ def test_an_order_keeps_its_id_if_the_prefix_changes(operator, submit, first, se
     assert submit(shopify_rows({"Shipping City": "York"}), option, code=1) == {"differing": 1, "flagged": 1}
     assert submit(shopify_rows({"Cancelled at": "2026-01-01"}), option)["flagged"] == 1
     assert {row["order_id"] for row in shipments(operator)} == {f"{second}#1052"}
+
+
+def test_mappings_with_different_shop_names_keep_identical_orders_apart(submit, tmp_path):
+    template = (files("orderwright.application.imports") / "mappings/shopify.toml").read_text(encoding="utf-8")
+
+    def submit_as(shop, prefix, changes=()):
+        (tmp_path / "shop.toml").write_text(template.replace('"Shopify"', f'"{shop}"'), encoding="utf-8")
+        rows = shopify_rows({"Created at": "2026-01-01 10:30", **dict(changes)})
+        return submit(rows, f"--mapping {tmp_path / 'shop.toml'} --id-prefix {prefix}")
+
+    cancelled, unnormalized = {"Cancelled at": "2026-01-02"}, " Cafe\u0301 "
+    assert submit_as(unnormalized, "a-") == {"accepted": 1}
+    assert "flagged" not in submit_as("South", "b-", cancelled)
+    assert submit_as("South", "b-") == {"accepted": 1}
+    assert submit_as(unnormalized, "new-", cancelled)["flagged"] == 1
 
 
 def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, submit, tmp_path):
