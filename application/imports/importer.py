@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
 
+from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.shop_changes import FlagShopChange
 from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile

@@ -2,6 +2,7 @@
 
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.application.commands.lost_and_damaged_parcels import ResolveCancelledReplacement, ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import (
@@ -31,7 +32,6 @@ from orderwright.application.commands.returns import (
     RequestReturnLabel,
     SettleReturn,
 )
-from orderwright.application.commands.shop_changes import FlagShopChange
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment import RefundReason

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.shop_changes import FlagShopChange
+from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.events import ShopChange
