@@ -10,11 +10,11 @@ from orderwright.application.api.returns import get_return, list_returns
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands import (
     dismiss_problems,
+    flag_shop_change,
     lost_and_damaged_parcels,
     parcels,
     payments,
     returns,
-    shop_changes,
 )
 from orderwright.application.commands import orders as order_commands
 from orderwright.application.commands import stock as stock_commands
@@ -49,7 +49,7 @@ _TABLE = (
     _command(order_commands.HoldOrder, "/orders/{order_id}/hold", Scope.ORDERS),
     _command(order_commands.ReleaseOrder, "/orders/{order_id}/release", Scope.ORDERS),
     _command(order_commands.ChangeAddress, "/orders/{order_id}/change-address", Scope.ORDERS),
-    _command(shop_changes.FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
+    _command(flag_shop_change.FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
     _command(dismiss_problems.DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
     _command(payments.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
     _command(payments.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
