@@ -21,7 +21,10 @@ class MessageRetried(Event, frozen=True, kw_only=True):
 
 
 class MessageEdited(Event, frozen=True, kw_only=True):
-    """An operator created an edited copy of a dead-lettered message. The original is kept unchanged and closed."""
+    """An operator created an edited copy of a dead-lettered message.
+
+    `copy` is the dead letter ID of the copy. The original dead letter is closed, and its message is not changed.
+    """
 
     SCHEMA = 2
 

@@ -47,7 +47,11 @@ class ParcelItem(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class CustomsEntry(Struct, frozen=True, kw_only=True):
-    """Customs data for one order line. `unit_value`, in minor units, replaces the price unless it is 0."""
+    """Customs data for one order line.
+
+    `unit_value` is the declared value of one unit, in minor units. If `unit_value` is 0 (the default), Orderwright
+    calculates the declared value from the line's price.
+    """
 
     line: int
     hs_code: str

@@ -35,8 +35,8 @@ class StockAllocated(Event, frozen=True, kw_only=True):
 class StockBackordered(Event, frozen=True, kw_only=True):
     """An order joined the queue of orders that wait for this SKU, or changed the quantity that it waits for.
 
-    `quantity` is the order's new total; the order keeps its position. A quantity of 0 keeps the position without
-    blocking later orders.
+    `quantity` is the total number of units that the order now waits for. Changing it does not move the order in the
+    queue. An order with a quantity of 0 stays in the queue but does not block later orders.
     """
 
     order_id: str

@@ -51,8 +51,10 @@ NO_ADDRESS = Address(name="", street="", city="", country="ZZ")
 class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One line of an order. `amount` is the price of all its units at placement, in minor units.
 
-    `amount` includes `tax`, and `discount` is already deducted from it. It also includes `share`, which is the line's
-    part of the order-level tax minus its part of the order-level discount.
+    `amount = net price of all units - discount + tax + share`
+
+    `discount` and `tax` apply to this line only. `share` is the line's part of the order-level tax minus its part of
+    the order-level discount.
 
     `weight_g` is the weight of all units. A `digital` line is not shipped. `line_id` is the shop's own ID of the line.
     """

@@ -31,7 +31,7 @@ def list_dead_letters(
 
 
 def get_dead_letter(context: Context, *, dead_letter_id: Number, personal_data: bool = False) -> DeadLetter:
-    """Get a dead letter. With `personal_data`, it includes the body of a message."""
+    """Get a dead letter. Set `personal_data` to include the message body."""
     record = context.backend.dead_letters().get(dead_letter_id)
     if not personal_data or record.body is None:
         return _model(record)

@@ -51,7 +51,7 @@ def list_events(
     types: tuple[Annotated[str, Meta(pattern="^[A-Za-z]{1,64}$")], ...] = (),
     order_id: Id | None = None,
 ) -> EventPage:
-    """List the events after a position, oldest first. A page has up to 500 events and never skips one."""
+    """List up to 500 events that follow the position `after`, oldest first. Pagination never skips an event."""
     matching = EventFilter(types=type_names(types), order_id=order_id and stored_id(order_id, "order_id"))
     feed = context.backend.open_feed()
     page = next(read_pages(feed, matching, after=after), FeedPage((), after))

@@ -22,7 +22,7 @@ class Page(Generic[T]):
 
     items: tuple[T, ...]
     next_cursor: str | None
-    """Pass it as `cursor`, with the same filters, to get the next page. Only None means that the list has ended."""
+    """Pass it as `cursor`, with the same filters, to get the next page. It is None on the last page."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,7 +59,7 @@ class Parcel:
     tracking_url: str | None
     shipped_at: datetime | None
     pickup: bool = False
-    """The customer collects the parcel at `warehouse` once it is `ready_for_pickup`. It is then `delivered`."""
+    """True if the customer collects the parcel at `warehouse`. After collection, its status is `delivered`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -84,7 +84,7 @@ class Order:
 
     order_id: str
     status: str
-    """The current stage of the least advanced units: `placed`, `approved`, `held`, `authorized`, `planned`,
+    """The stage of the units that are furthest behind: `placed`, `approved`, `held`, `authorized`, `planned`,
     `labelled`, `backordered`, `shipped`, `delivered`, `cancelling`, `cancelled` or `closed`."""
     payment_status: str
     """For example `none`, `authorized`, `paid`, `partially_refunded`, `refunded` or `voided`."""
@@ -125,7 +125,7 @@ class StockLevel:
     allocated: int
     backordered: int
     available: int
-    """`on_hand` less `allocated` and `backordered`, but never below 0."""
+    """`on_hand` minus `allocated` and `backordered`, but never below 0."""
     updated_at: datetime
 
 
@@ -135,7 +135,7 @@ class Stock:
 
     sku: str
     available: int
-    """The unallocated units of all configured warehouses less all their backorders, but never below 0."""
+    """The unallocated units of all configured warehouses minus all their backorders, but never below 0."""
     warehouses: tuple[StockLevel, ...]
 
 

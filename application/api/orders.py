@@ -57,7 +57,7 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     limit: Limit = 50,
     cursor: Cursor | None = None,
 ) -> Page[Order]:
-    """List orders, newest first. An order matches the filters once the projector has processed its events."""
+    """List orders, newest first. The filters use a read model, which can lag behind recent changes."""
     criteria = OrderFilter(
         # Orders in storage format 1 have the shop's customer ID instead of a pseudonym.
         customers=[*context.backend.pseudonyms(customer_id), customer_id] if customer_id else None,

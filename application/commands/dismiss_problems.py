@@ -50,7 +50,7 @@ class DismissItem(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class SettleMoneyOwed(OrderCommand):
-    """Record that money owed was paid outside Orderwright. This moves no money.
+    """Record that the shop repaid the customer outside Orderwright. This command moves no money.
 
     Args:
         order_id: The shop's order ID.

@@ -19,8 +19,10 @@ class FlagShopChange(OrderCommand):
     The command does nothing if the change was already flagged or is expected. For example, a shop is expected to mark
     an order as fulfilled after Orderwright ships it.
 
-    A refund after everything shipped is recorded but not listed. After a refund or cancellation, the order's unshipped
-    replacements are held, and refunding or exchanging a return requires `earlier_refunds`.
+    If the shop issued a refund after all goods had shipped, the change is recorded but not added to the list.
+
+    After a refund or cancellation in the shop, Orderwright holds any unshipped replacement orders. To refund or
+    exchange a return of this order later, you must pass `earlier_refunds` to the command that settles it.
 
     Args:
         order_id: The shop's order ID.

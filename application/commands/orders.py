@@ -134,7 +134,7 @@ class HoldOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
-    """Release the hold with this reason, or all holds.
+    """Release the hold that has the given `reason`. Omit `reason` to release all holds.
 
     Args:
         order_id: The shop's order ID.

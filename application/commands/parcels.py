@@ -63,7 +63,7 @@ class _WarehouseReport(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ShipParcel(_WarehouseReport):
-    """Report a parcel as shipped. With `lines`, only those units shipped and the rest follows in a new parcel.
+    """Report a parcel as shipped. For a partial shipment, pass `lines`; the other units move to a new parcel.
 
     Args:
         order_id: The shop's order ID.

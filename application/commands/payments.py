@@ -22,7 +22,7 @@ from orderwright.domain.values import Money, by_line
 
 
 class Collection(StrEnum):
-    """How to resolve parcels that shipped but are unpaid."""
+    """How to resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount."""
 
     AGAIN = "again"
     ELSEWHERE = "elsewhere"
@@ -31,7 +31,7 @@ class Collection(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class RefundOrder(OrderCommand):
-    """Refund `lines`, the `shipping`, or an `amount` in minor units. With none of them, refund all that is left.
+    """Refund `lines`, `shipping`, or an `amount` in minor units. Omit all three to refund the remaining paid amount.
 
     Orderwright cannot refund money that was paid by gift card or through a marketplace. It adds that part to the
     needs-attention list for an operator to refund. An explicit `amount` is always refunded through the payment gateway.
@@ -193,7 +193,7 @@ class ChangePaymentToken(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class CollectPayment(OrderCommand):
-    """Charge again for parcels that shipped unpaid, or record them as paid elsewhere or written off.
+    """Resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount.
 
     Args:
         order_id: The shop's order ID.

@@ -185,7 +185,7 @@ class RejectReturn(_ReviewCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class CancelReturn(_ReviewCommand):
-    """Cancel a return for which no goods have arrived. Its units can be returned again.
+    """Cancel a return for which no goods have arrived. Its units can be included in a new return.
 
     Args:
         order_id: The shop's order ID.

@@ -126,7 +126,7 @@ class ReturnSettlement(OrderPayload, frozen=True):
 
 
 class StockLevel(Struct, frozen=True):
-    """`available` is `on_hand` less `allocated` and `backordered`, but never below 0."""
+    """`available` is `on_hand` minus `allocated` and `backordered`, but never below 0."""
 
     warehouse: str
     sku: str

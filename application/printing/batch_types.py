@@ -49,7 +49,8 @@ class SkippedParcel:
 class PrintBatch:
     """One printable file. `content` is empty if nothing could be printed.
 
-    `parcels` lists the file's parcels in page order, as `ORDER/NUMBER`. `has_more` means that the pick list continues.
+    `parcels` lists the file's parcels in page order, as `ORDER/NUMBER`. `has_more` is true if the pick list has more
+    parcels than fit in one batch.
     """
 
     content: bytes = field(repr=False)

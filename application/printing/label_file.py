@@ -1,4 +1,8 @@
-"""Combine shipping labels into one file: PDF for PDF and PNG labels, ZPL for ZPL labels, and HTML for SVG labels."""
+"""Combine several shipping labels into one printable file.
+
+PDF and PNG labels become the pages of a PDF file. Labels in ZPL, the language of Zebra label printers, are
+concatenated. SVG labels are embedded in an HTML page.
+"""
 
 from io import BytesIO
 

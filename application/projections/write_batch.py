@@ -53,7 +53,7 @@ class Batch:
         self._buffer(table).record("delete", key)
 
     def get(self, table: Table, /, **key: object) -> dict[str, Any] | None:
-        """Return a copy of the row with all changes so far, or None. Unlike a write, this can cost a query."""
+        """Return a copy of the row with all changes so far, or None. This method may query the database."""
         return self._buffer(table).get(key)
 
     def _buffer(self, table: Table) -> "TableBuffer":

@@ -40,7 +40,7 @@ class ReturnEntry:
     reason: str
     """A `ReturnReason`, a `ParcelProblem`, or `replacement_cancelled`."""
     parcel: int | None
-    """The parcel of a claim."""
+    """For a claim, the number of the affected parcel."""
     warehouse: str
     lines: tuple[ReturnLine, ...]
     resolution: Resolution | None

@@ -24,7 +24,16 @@ staff (`customer`) or a warehouse service (`service_pickup`) prepares."""
 
 
 class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """A parcel was planned for some units of an order. `warehouse` is empty for digital goods."""
+    """A parcel was planned for some units of an order. `warehouse` is empty for digital goods.
+
+    `sender` says how the parcel leaves the warehouse:
+
+    - `carrier`: a worker asks the carrier to accept it.
+    - `service`: a warehouse service picks and ships it.
+    - `person`: the shop's staff pick and ship it.
+    - `customer`: the shop's staff prepare it, and the customer collects it.
+    - `service_pickup`: a warehouse service prepares it, and the customer collects it.
+    """
 
     SCHEMA = 2
 
@@ -57,11 +66,12 @@ class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True)
 
 
 class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """A shipping label was purchased.
+    """Orderwright either bought a shipping label or left the purchase to staff.
 
-    `followed` is true if Orderwright can track the parcel. If it is false, staff buy the label manually and `tracking`
-    is only an internal name for the parcel. `voidable` is true if staff can void the label directly at the shipping
-    provider.
+    If `followed` is true, Orderwright bought the label and can track the parcel. If it is false, staff buy the label
+    outside Orderwright, and `tracking` is an internal ID instead of a tracking number.
+
+    `voidable` is true if staff can void the label directly at the shipping provider.
     """
 
     SCHEMA = 3
@@ -130,7 +140,7 @@ class PickStarted(TimelineEvent, frozen=True, kw_only=True):
 
 
 class PickAccepted(TimelineEvent, frozen=True, kw_only=True):
-    """The warehouse accepted the pick request. `reference` is the service's ID for it, empty for manual picking."""
+    """The warehouse accepted the pick request. `reference` is its ID for the request, or empty if staff pick."""
 
     key: str
     reference: str

@@ -48,7 +48,7 @@ class CancelReason(StrEnum):
 
 
 class ShippingPolicy(StrEnum):
-    """How to handle out-of-stock items."""
+    """How to handle out-of-stock items: ship them later, wait for all items, or cancel them."""
 
     PARTIAL = "ship-partial"
     COMPLETE = "ship-complete"
@@ -250,7 +250,10 @@ class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defau
 
 
 class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
-    """A cancellation came too late because the goods were already handed over to the carrier."""
+    """A cancellation came too late because the goods were already handed over to the carrier.
+
+    `reason` is the reason for the cancellation request, `why` explains its rejection, and `offered` is the alternative.
+    """
 
     reason: CancelReason
     why: str

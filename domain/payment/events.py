@@ -125,7 +125,7 @@ class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     """A capture is about to be requested for a shipped parcel.
 
     `last` is true for the final capture from this authorization. If this capture also pays for other parcels, `along`
-    lists them with their parts of `amount`.
+    lists each of those parcels and its share of `amount`.
     """
 
     SCHEMA = 2
@@ -173,7 +173,11 @@ class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
-    """An operator marked a shipped, unpaid parcel as paid `elsewhere` or `written_off`."""
+    """An operator resolved the missing payment for a shipped parcel.
+
+    `how` is `elsewhere` if the customer paid outside the payment gateway, or `written_off` if the shop will not
+    collect the money.
+    """
 
     LEDGER = None
 
@@ -451,7 +455,9 @@ class PaymentSynced(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=T
 
 
 class CapturedExternally(BasePaymentEvent, frozen=True, kw_only=True):
-    """Money was captured at the payment provider without a request from Orderwright. It pays for the next parcels.
+    """Money was captured at the payment provider without a request from Orderwright.
+
+    Orderwright applies this money to the order's next parcels instead of charging for them again.
 
     `payment` is the provider's payment ID. `from_authorization` is the part of `amount`, in minor units, that came from
     the order's current authorization. If this money is refunded later, the refund events have `capture_id` as their

@@ -84,7 +84,7 @@ class StepRetried(TimelineEvent, frozen=True, kw_only=True):
 class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
     """An operator discarded a dead-lettered step.
 
-    The order stays blocked until it is cancelled, or the step is resolved manually or restored.
+    The order stays blocked until an operator cancels the order, resolves the step manually or restores the step.
     """
 
     SCHEMA = 2
@@ -153,7 +153,8 @@ class ShopChange(StrEnum):
 class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """The order changed in the shop after its import. `revision` is a hash that distinguishes one edit from another.
 
-    `needs_review` is false for a refund after everything shipped, which the needs-attention list omits.
+    `needs_review` says whether the change appears in the needs-attention list. It is false if the shop issued a refund
+    after all goods had shipped.
     """
 
     change: ShopChange
@@ -187,7 +188,14 @@ class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
 
 
 class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True):
-    """An operator recorded that money owed was paid outside Orderwright."""
+    """An operator recorded that the shop repaid the customer outside Orderwright.
+
+    `debt` says why the shop owed the money:
+
+    - `outside`: a refund was due for a payment made outside the gateway, such as by gift card.
+    - `overpayment`: the customer paid more than the goods cost.
+    - `external_refund`: a refund that was issued directly at the payment provider failed.
+    """
 
     debt: Debt
     amount: Money

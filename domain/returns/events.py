@@ -28,7 +28,7 @@ class ReturnReason(StrEnum):
 
 
 class ParcelProblem(StrEnum):
-    """What happened to a parcel. `RETURNED` means that the carrier returned it to the sender."""
+    """Whether a parcel was lost, damaged, or returned to the sender by the carrier."""
 
     LOST = "lost"
     DAMAGED = "damaged"
@@ -36,7 +36,7 @@ class ParcelProblem(StrEnum):
 
 
 class Resolution(StrEnum):
-    """How the customer is compensated. `REPLACE` creates a linked order: an exchange or a reshipment."""
+    """How the customer is compensated: with a refund, a replacement order (an exchange or reshipment), or nothing."""
 
     REFUND = "refund"
     REPLACE = "replace"
@@ -44,7 +44,7 @@ class Resolution(StrEnum):
 
 
 class EarlierRefunds(StrEnum):
-    """Whether an order's earlier refunds were for the returned goods (`DEDUCT`) or for something else (`IGNORE`)."""
+    """How to treat an order's earlier refunds: deduct them if they were for the returned goods, or else ignore them."""
 
     DEDUCT = "deduct"
     IGNORE = "ignore"
@@ -70,9 +70,10 @@ class ReturnRequested(TimelineEvent, frozen=True, kw_only=True):
 class ClaimOpened(TimelineEvent, frozen=True, kw_only=True):
     """A claim was opened for goods that did not reach the customer intact.
 
-    A claim is a return for which the customer is compensated without first sending the goods back.
+    A claim is recorded like a return, but the customer is compensated without first sending goods back.
 
-    `parcel` and `problem` are None if the claim is for a replacement order that was cancelled.
+    Staff can also open a claim for a cancelled replacement order, because the customer is still owed goods or a
+    refund. Those goods never shipped, so `parcel` and `problem` are None.
     """
 
     number: int
@@ -169,7 +170,9 @@ class ReturnSettled(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
-    """The refund for a return was assigned to this order's payment.
+    """The refund for a return was calculated and recorded on the order that the customer paid for.
+
+    This event moves no money. `RefundPromised` or `OutsideRefundApproved` starts the refund itself.
 
     `order_id` and `number` identify the return, which belongs to this order or to one of its replacement orders.
 

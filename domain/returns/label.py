@@ -12,7 +12,7 @@ from orderwright.domain.values import Money
 
 
 class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
-    """A return label was ordered. A worker buys it once the return is approved."""
+    """A return label was requested. A worker buys it once the return is approved."""
 
     number: int
     by: str
@@ -23,7 +23,7 @@ class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ReturnLabelCallStarted(TimelineEvent, frozen=True, kw_only=True):
-    """The carrier is about to be asked to sell or refund a return label.
+    """A worker is about to buy a return label or request a refund for one.
 
     `address` identifies the customer's address: 0 is the original shipping address, 1 the first change, and so on.
     """

@@ -172,11 +172,11 @@ class Client:
         limit: int = 50,
         cursor: str | None = None,
     ) -> Page[Order]:
-        """List orders, newest first. An order matches the filters once the projector has processed its events.
+        """List orders, newest first. The filters use a read model, which can lag behind recent changes.
 
         Args:
-            customer_id: The shop's customer ID. Omit it to list all orders. Passing None, such as a guest's
-                missing ID, raises an error.
+            customer_id: The shop's customer ID. Omit it to list all orders. Passing None raises an error, so that
+                a guest without an ID cannot see all orders.
             status: A value of `Order.status`.
             payment_status: A value of `Order.payment_status`.
             fulfillment_status: A value of `Order.fulfillment_status`.
@@ -334,7 +334,7 @@ class Client:
             follow: Wait for new events until the client is closed.
 
         Returns:
-            An iterator of envelopes. Without `follow`, it ends once it has read the events stored at its start.
+            An iterator of envelopes. Without `follow`, it ends after the events that existed when iteration began.
         """
         names = sorted(type_names([types] if isinstance(types, str) else types))
         end, advanced_at = inf, time.monotonic()
@@ -358,8 +358,8 @@ class Client:
             dry_run: Compute the result without writing anything.
 
         Returns:
-            The command's status and effect. Repeating a key changes nothing; for 24 hours, the result
-            includes the first call's `effect`.
+            The command's status and effect. A repeated call with the same key changes nothing. If it is made within
+            24 hours, its result includes the first call's `effect`.
 
         Raises:
             NotFound: The order does not exist.
@@ -376,8 +376,8 @@ class Client:
         Args:
             operation: The operation's name in the HTTP API reference.
             key: An idempotency key, for an operation that changes data.
-            arguments: The operation's path parameters, query parameters and body fields. Only `cursor` may be None,
-                so that a missing value cannot refund a whole order or list the orders of all customers.
+            arguments: The operation's path parameters, query parameters and body fields. Only `cursor` may be None.
+                This prevents an accidental `amount=None` from refunding the whole order.
 
         Returns:
             The operation's result, such as a `Page` of `Parcel` objects.

@@ -52,7 +52,7 @@ class OrderProducer:
             order: The order as a mapping, or as JSON text or bytes.
 
         Returns:
-            The order ID, also if the same order was accepted earlier.
+            The order ID. Resubmitting an identical order returns the same ID.
 
         Raises:
             Refusal: The order was rejected. Its `errors` attribute lists every problem.

@@ -3,3 +3,8 @@
 `broker.connect(settings)` returns a factory for publishers and consumers. A publisher sends messages in batches and
 waits for the broker to confirm them. Each consumer receives messages in its own thread.
 """
+
+from pathlib import Path
+
+# Import paths of earlier releases resolve to the aliases in `former_names`.
+__path__.append(str(Path(__path__[0]).parents[1] / "former_names/infrastructure/messaging"))

@@ -15,7 +15,7 @@ from kombu.transport import pyamqp
 
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.infrastructure.messaging.amqp_frames import original_size, tolerant_frames
+from orderwright.infrastructure.messaging.amqp_frame_sanitizer import original_size, tolerant_frames
 from orderwright.infrastructure.messaging.connection import SEND_PAUSES_S, BrokerConnection, BrokerTimeout, OnMessage
 from orderwright.infrastructure.messaging.node_selection import connection_order, record_failure
 from orderwright.infrastructure.messaging.settings import BrokerSettings

@@ -46,8 +46,8 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "label_documents": (_ALL, ""),
     "carrier_shipments": (_WRITE, ""),
     "installation": (_READ, ""),
-    "holders": (_ALL, _ALL),
-    "step_runs": (_ALL, ""),
+    "holders": (_ALL, _ALL),  # lease owners
+    "step_runs": (_ALL, ""),  # the job queue
     "subscriptions": (_ALL, ""),
     "outgoing_webhook_endpoints": (_ALL, ""),
     "outgoing_webhook_deliveries": (_ALL, ""),
@@ -62,12 +62,12 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "role_partitions": (_WRITE, _READ),
     "stock_snapshots": (_WRITE, ""),
     "provider_event_cursor": (_WRITE, ""),
-    "hints": (_ALL, ""),
-    "histories": (_READ, _READ),
-    "sealings": ("", ""),
-    "watch_notes": (_WRITE, ""),
+    "hints": (_ALL, ""),  # incoming webhook events, queued for a worker
+    "histories": (_READ, _READ),  # known PostgreSQL timelines, used to detect a failover or restore
+    "sealings": ("", ""),  # log of the batches in which personal data in old events was encrypted
+    "watch_notes": (_WRITE, ""),  # alerts that `orderwright watch` has sent, so that a restart does not repeat them
     "idempotency_keys": (_ALL, ""),
-    "web_openings": (_APPEND, ""),
+    "web_openings": (_APPEND, ""),  # audit log of access to personal data and of changes to users and API tokens
     **dict.fromkeys(_LOGIN_TABLES, (_ALL, "")),
     _KEYS_TABLE: (_WRITE, ""),
     "orderwright_migrations": (_READ, _READ),

@@ -1,8 +1,10 @@
-"""Protect the RabbitMQ client (py-amqp) from malformed message headers and oversized message bodies.
+"""Sanitize incoming RabbitMQ messages before the client library (py-amqp) parses them.
 
-A header that py-amqp cannot parse would close the connection each time RabbitMQ redelivers the message. This module
-removes the message properties from such a header. It also truncates oversized bodies as they arrive, to limit memory
-use.
+A message arrives as a header frame, which holds its size and properties, followed by body frames.
+
+- If the properties are malformed, this module removes them. Otherwise, py-amqp would fail and disconnect each time
+  RabbitMQ redelivered the message.
+- If the body exceeds `MAX_BODY_BYTES`, this module truncates it to limit memory use.
 """
 
 import amqp
