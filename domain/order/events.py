@@ -48,7 +48,7 @@ class CancelReason(StrEnum):
 
 
 class ShippingPolicy(StrEnum):
-    """How to handle out-of-stock items: ship them later, wait for all items, or cancel them."""
+    """Whether out-of-stock items ship later, delay the whole order, or are cancelled."""
 
     PARTIAL = "ship-partial"
     COMPLETE = "ship-complete"
