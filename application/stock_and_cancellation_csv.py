@@ -193,8 +193,9 @@ def _lines(row: Row) -> list[tuple[int, int]]:
         repr(name[:40]) for name in row.unrecognized if not _ORDER_DETAILS.fullmatch(normalize_header(name))
     ]:
         raise CommandRefused(
-            f"this row has values in the unrecognized columns {', '.join(unknown[:10])}. To cancel the whole "
-            "order, remove those columns. To cancel part of it, use the columns `line` and `quantity`",
+            f"this row has values in the unrecognized columns {', '.join(unknown[:10])}, so it is unclear how much "
+            "of the order to cancel. To cancel the whole order, remove those columns. To cancel only some units, "
+            "use the columns `line` and `quantity`",
             field=row.location,
         )
     return []

@@ -72,8 +72,8 @@ def resolve_dead_letter(
     """
     if not happened and (reference or captured):
         raise CommandRefused(
-            "`reference` and `captured` describe a service call that took effect, so omit them when "
-            "`happened` is false",
+            "omit `reference` and `captured` when `happened` is false; they apply only if the external service "
+            "performed the operation",
             field="happened",
         )
     manager, operator = context.backend.dead_letters(), Operator(by=context.actor, reason=reason)

@@ -166,9 +166,9 @@ class ResolveCancelledReplacement(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not (owed := eligibility.cancelled_replacement_units(view)):
             raise CommandRefused(
-                f"order {self.order_id} has nothing to refund or replace. Check that this is the ID of a "
-                "replacement order that was cancelled and did not ship. If the cancellation is still in progress, "
-                "try again later"
+                f"order {self.order_id} has nothing to refund or replace. This action applies only to a replacement "
+                "order that was cancelled before it shipped; check the order ID. If the cancellation is still in "
+                "progress, try again later"
             )
         claim = returns.ClaimOpened(
             number=self._number(view),

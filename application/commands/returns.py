@@ -85,8 +85,8 @@ class CreateReturn(OrderCommand):
         changes = on_returns(view, *commands)
         if late and not self.override_window:
             raise CommandRefused(
-                f"the return window of {window.days} days after delivery has ended for order line {min(late)}; "
-                "set this option to accept the return anyway",
+                f"the return window of {window.days} days after delivery has ended for order line {min(late)}; to "
+                "accept the return anyway, override the return window",
                 field="override_window",
             )
         return changes

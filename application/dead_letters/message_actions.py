@@ -49,8 +49,8 @@ class MessageRetrier:
         """Build the message to republish. Raises `CommandRefused` if it cannot be resent."""
         if record.is_erased:
             raise CommandRefused(
-                "the message was erased with a customer's personal data (GDPR erasure) and cannot be retried: "
-                "discard this dead letter"
+                "the message was erased because it contained a customer's personal data (GDPR erasure), so it "
+                "cannot be retried: discard this dead letter"
             )
         if record.body is None or not record.has_full_body:
             stored = len(record.body or b"")

@@ -112,7 +112,8 @@ def check_epochs(status: EpochStatus) -> Finding:
     return Finding(
         check="etcd epochs",
         state="ok",
-        why=f"the highest lease epoch (fencing token) recorded in PostgreSQL is {status.fenced}",
+        why=f"etcd has not been rolled back: its lease counter (epoch) is at least {status.fenced}, the highest "
+        "value recorded in PostgreSQL",
     )
 
 

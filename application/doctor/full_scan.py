@@ -61,7 +61,8 @@ def _unreadable(store: EventReader, position: int, error: OrderwrightError) -> F
         check="events",
         state="fail",
         why=f"the first event after position {position} cannot be read: {error}",
-        fix="restore that row of the events table from a backup, or run the Orderwright version that wrote it",
+        fix="restore the event's row in the `events` table from a backup, or run the Orderwright version that "
+        "wrote the event",
         promise="P4",
     )
 

@@ -112,7 +112,13 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
             f"the gateway refused to void the authorization for {decode_id(held[0].order_id)}; "
             f"it expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
         )
-        return Finding(check="held money", state="warn", why=why, fix="contact the payment provider", promise="P12")
+        return Finding(
+            check="held money",
+            state="warn",
+            why=why,
+            fix="ask the payment provider to release the authorized amount",
+            promise="P12",
+        )
     return Finding(
         check="held money", state="ok", why="no closed order has an open payment authorization", promise="P12"
     )

@@ -25,8 +25,8 @@ class Selection:
         count = len(self.orders) + len(self.parcels)
         if self.pick_list == bool(count):
             raise CommandRefused(
-                "the selection is empty or ambiguous; either name the orders or parcels to print, or choose the "
-                "pick list (all parcels waiting to ship)"
+                "choose what to print: either specific orders or parcels, or the pick list (all parcels waiting to "
+                "ship), but not both"
             )
         if self.warehouse and not self.pick_list:
             raise CommandRefused(

@@ -107,8 +107,8 @@ class Eraser:
         owners = customer.owners
         if any(identifier.casefold() in str(self.operator.reason).casefold() for identifier in customer.identifiers):
             raise CommandRefused(
-                "must not identify the customer, because the reason stays in the erasure log after the "
-                "customer's data is erased",
+                "must not identify the customer: the reason that you enter is kept in the erasure log, so remove "
+                "any customer ID, order ID or email address from the text",
                 field="reason",
             )
         if owners:

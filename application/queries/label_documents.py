@@ -63,5 +63,5 @@ class LabelDocuments:
                 "period (the `label_retention_days` setting)"
             )
         if (customer_key := self.key_store.key(label.owner)) is None:
-            raise CommandRefused("the label was erased with the customer's personal data")
+            raise CommandRefused("the label is no longer available, because the customer's personal data was erased")
         return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))

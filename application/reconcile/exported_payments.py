@@ -67,8 +67,8 @@ class ExportReconciler:
                 and oldest <= authorization.authorized.at
             ):
                 raise CommandRefused(
-                    "the export has no PaymentIntent ID column: export it again with that column, "
-                    "or omit --statement to use Stripe's API"
+                    "the export has no PaymentIntent ID column: export the payments from Stripe again and include "
+                    "this column, or omit --statement to use Stripe's API"
                 )
             if oldest <= authorization.authorized.at <= newest:
                 yield exported_payments.missing_from_export(authorization)

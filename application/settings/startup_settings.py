@@ -523,7 +523,8 @@ def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
                 layer[name] = json.loads(text)
             except (ValueError, RecursionError):
                 raise Misconfigured(
-                    f"{name} ({origin}): must be JSON. In {FILE}, you can also use a TOML table or array"
+                    f"{name} ({origin}): must be JSON. Alternatively, write this setting in {FILE} as a TOML table "
+                    "or array"
                 ) from None
 
 

@@ -57,8 +57,8 @@ def _open(command: Open) -> Sequence[ReturnEvent]:
     for units in command.opened.units:
         if units.quantity > command.available[units.line]:
             raise CommandRefused(
-                f"line {units.line} has {command.available[units.line]} eligible unit(s), not {units.quantity}; a "
-                f"unit cannot be returned if it is {others}",
+                f"cannot return {units.quantity} unit(s): order line {units.line} has "
+                f"{command.available[units.line]} eligible unit(s). A unit cannot be returned if it is {others}",
                 field="lines",
             )
     return [command.opened]
@@ -91,8 +91,8 @@ def _receive(command: Receive, item: Return) -> Sequence[ReturnEvent]:
     for line, quantity in sorted(arrived.items()):
         if quantity > outstanding[line]:
             raise CommandRefused(
-                f"return {command.number} expects {outstanding[line]} more unit(s) of line {line}, not {quantity}; "
-                "create another return for additional units",
+                f"cannot receive {quantity} unit(s): return {command.number} expects {outstanding[line]} more "
+                f"unit(s) of line {line}; create another return for the extra units",
                 field="lines",
             )
     return [ReturnReceived(**asdict(command), after_settlement=item.settlement is not None)]

@@ -181,8 +181,8 @@ class Services:
             raise Misconfigured("`carrier_service` is set to `easypost`, but the `easypost_api_key` setting is missing")
         if not settings.warehouse_service:
             raise Misconfigured(
-                "EasyPost only sells labels and does not hand parcels over to the carrier: set "
-                '`warehouse_service` to "manual" or to a warehouse service'
+                "EasyPost only sells labels, so `warehouse_service` must specify who ships the parcels: set it to "
+                '"manual" if your staff ships them, or to the URL of your warehouse\'s service'
             )
         client = Client(
             settings.easypost_api_key.get_secret_value(),

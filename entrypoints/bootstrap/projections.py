@@ -99,8 +99,8 @@ class Projections:
         elif name in {model.name for model in self._select(None)}:
             raise CommandRefused(
                 f"cannot drop the projection {name}, because it is in use. You can drop only a custom projection "
-                "that you have removed from the `projections` setting. To drop just the table copies kept for a "
-                "rebuild or rollback, use --keep-live"
+                "that you have removed from the `projections` setting. To keep the projection and drop only its "
+                "rebuild and rollback tables, use --keep-live"
             )
         drop(self._direct, name, keep_live=keep_live)
 
@@ -120,8 +120,8 @@ class Projections:
     def _one(self, name: str) -> Projection:
         if name in RETIRED_NAMES:
             raise CommandRefused(
-                f"the read model {name} is read directly from the events and has no tables, so this command does "
-                "not apply to it"
+                f"this command does not apply to {name}: that read model has no tables, because its data comes "
+                "directly from the events"
             )
         return self._select([name])[0]
 

@@ -76,7 +76,10 @@ def remove(cli: Cli, name: Name) -> None:
         _require_user(name, found=users.remove(name))
         _audit(runtime, name, "removed")
         if users.is_empty():
-            cli.echo("no users remain: at its next start, `orderwright web` will print a link that grants admin access")
+            cli.echo(
+                "no users remain; to access the dashboard, restart `orderwright web` and open the admin link "
+                "that it prints"
+            )
     cli.echo(f"removed user {name}")
 
 

@@ -41,11 +41,11 @@ def check(  # noqa: PLR0913 - one parameter per option
             "it is in test mode",
         ),
     ] = False,
-    token: Annotated[str, typer.Option(help="payment token that the gateway under test approves")] = "tok_visa",  # noqa: S107 - test card
-    declined: Annotated[str, typer.Option(help="payment token that the gateway under test declines")] = "",
+    token: Annotated[str, typer.Option(help="payment token to use for testing an approved payment")] = "tok_visa",  # noqa: S107 - test card
+    declined: Annotated[str, typer.Option(help="payment token to use for testing a declined payment")] = "",
     currency: Annotated[str, typer.Option(help="currency for testing a payment or risk service")] = "EUR",
     sku: Annotated[
-        str, typer.Option(help="SKU to use when testing a warehouse service; it must be in stock there")
+        str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have this SKU in stock")
     ] = "CHECK",
     email: Annotated[str, typer.Option(help="recipient address for testing an email service")] = "",
     timeout: Annotated[
@@ -94,7 +94,7 @@ def openapi(
     name: Annotated[
         Name | None,
         typer.Argument(
-            help="type of external service whose OpenAPI document to print (default: all)", show_default=False
+            help="print the OpenAPI document for this type of external service (default: all types)", show_default=False
         ),
     ] = None,
 ) -> None:

@@ -88,9 +88,8 @@ def grants(  # noqa: PLR0913 - one parameter per option
     keys: Annotated[
         str | None,
         typer.Option(
-            help="separate database role for the customers' encryption keys. If set, the --writer role cannot "
-            "access the keys. "
-            "Use this role in the `keys_url` setting"
+            help="database role that can access the customers' encryption keys; the `keys_url` setting must "
+            "connect as this role. With this option, the --writer role has no access to the keys"
         ),
     ] = None,
     broker: Annotated[

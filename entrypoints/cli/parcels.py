@@ -177,8 +177,8 @@ def short(  # noqa: PLR0913 - one parameter per option
     missing = sum(units.quantity for units in result.effect.units)
     if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
         cli.echo(
-            f"the write-off is {total} units: {missing} missing from the parcel and {total - missing} that "
-            "were recorded as in stock but not allocated to any order; recount the stock, and record any "
-            "units that you find with `orderwright stock adjust`"
+            f"the write-off is {total} units: {missing} missing from the parcel, plus the remaining unallocated "
+            f"stock of {total - missing}, because a shortage means that the shelf is empty. Recount the stock, and "
+            "record any units that you find with `orderwright stock adjust`"
         )
     return code

@@ -164,7 +164,10 @@ def partition(
     cli.rows(rows, ["name", "state", "partitions", "wanted", "position", "barrier"])
     if done:
         return 0
-    cli.echo("the new partition count takes effect once the projectors have advanced every partition to the same event")
+    cli.echo(
+        "repartitioning is still pending: the new partition count takes effect when all partitions reach the "
+        "same event log position; check progress with `orderwright projections status`"
+    )
     for row in rows:
         if row["wanted"] and row["state"] == "stopped":
             cli.echo(f"{row['name']} has a stopped partition, which blocks repartitioning: {row['reason']}")

@@ -47,7 +47,12 @@ def reconcile(
     limit: Annotated[int, typer.Option(help="maximum number of differences to list", min=1)] = 1000,
     days: Annotated[
         int | None,
-        typer.Option(help="with Stripe's API, compare only payments created in the last N days", min=1, max=36_500),
+        typer.Option(
+            help="compare only payments created within this many days; applies when payments are read from "
+            "Stripe's API",
+            min=1,
+            max=36_500,
+        ),
     ] = None,
 ) -> int:
     """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference."""

@@ -43,8 +43,8 @@ ReplacementId = Annotated[
 Earlier = Annotated[
     EarlierRefunds | None,
     typer.Option(
-        help="how to treat the order's earlier refunds: `deduct` if they were for the same goods, `ignore` if they "
-        "were for something else"
+        help="what to do if the order has earlier refunds: `deduct` subtracts them from this refund (use it "
+        "if they covered the same goods); `ignore` subtracts nothing"
     ),
 ]
 

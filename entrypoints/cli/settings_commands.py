@@ -69,8 +69,8 @@ def get(
     cli.rows(rows, LIST_COLUMNS)
     if cli.output_format == "table":
         cli.echo(
-            f"settings version {current.version};"
-            " settings listed without a version come from this command's startup configuration"
+            f"settings version {current.version}; a setting with no version in the table has no runtime override, so "
+            "the table shows its value from your local configuration"
         )
 
 

@@ -89,9 +89,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
-            f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. "
-            "If more of an order's goods "
-            "arrive during this delay, they can ship in the same parcel. To change the delay, set "
+            f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. The "
+            "delay allows products that arrive separately to ship in one parcel. To change the delay, set "
             "`consolidation_window_s`"
         )
     return OK

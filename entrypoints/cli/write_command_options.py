@@ -22,7 +22,8 @@ Key = Annotated[
     typer.Option(
         "--key",
         "--command-id",
-        help="idempotency key, such as ticket-17: repeating the command with the same key has no effect",
+        help="idempotency key, such as ticket-17: if you repeat the command with the same key, the change "
+        "is applied only once",
         show_default=False,
     ),
 ]

@@ -27,7 +27,10 @@ def transport_factory(
         configured = settings.api_token.get_secret_value() if settings.api_token else ""
         return _http(url or settings.api_url, token or configured)
     if token:
-        raise Misconfigured("a token applies only to the HTTP API; pass the API's https:// URL as well")
+        raise Misconfigured(
+            "a token applies only to the HTTP API, but no API URL is set; pass the API's https:// URL to "
+            "Client.connect(), or omit the token"
+        )
     return _postgres(settings, actor)
 
 

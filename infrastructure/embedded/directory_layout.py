@@ -69,8 +69,8 @@ class Layout:
         expected = account.user if account.user is not None else os.geteuid()
         if not stat.S_ISDIR(state.st_mode) or state.st_uid not in {expected, os.geteuid()}:
             raise Misconfigured(
-                f"the PostgreSQL socket directory {directory} belongs to another user. Remove it, or set --data-dir "
-                "to a different, short path, so that the socket is created there."
+                f"the PostgreSQL socket directory {directory} belongs to another user. Remove that directory, or set "
+                "--data-dir to another path that is short enough for a Unix socket."
             )
         account.chown(directory)
         make_private(directory)

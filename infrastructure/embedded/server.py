@@ -233,8 +233,9 @@ class EmbeddedPostgres:
         data_major = self._layout.major()
         if data_major is not None and data_major != binaries.major:
             raise Misconfigured(
-                f"The data in {self._layout.data} belongs to PostgreSQL {data_major}, but {binaries.directory} has"
-                f" {binaries.major}: install PostgreSQL {data_major}, or move the directory to start with no data."
+                f"The data in {self._layout.data} belongs to PostgreSQL {data_major}, but {binaries.directory} has "
+                f"PostgreSQL {binaries.major}: install PostgreSQL {data_major}. To start with an empty database "
+                "instead, move the data directory elsewhere."
             )
 
     def _address(self, server: Postmaster) -> ServerAddress:

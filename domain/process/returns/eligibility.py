@@ -29,8 +29,9 @@ def require_claimable_units(view: OrderView, parcel: int) -> Counter[int]:
     """Return `claimable_units`. Raises `CommandRefused` if there are none."""
     if not (units := claimable_units(view, parcel)):
         raise CommandRefused(
-            f"all units of parcel {parcel} are already resolved (for example, refunded or reshipped) or "
-            "part of a return; if the goods of a return will not arrive, cancel that return first"
+            f"parcel {parcel} has nothing left to refund or reship: each unit is already resolved or part of a "
+            "return. If a return is open but the customer will not send the goods back, cancel the return and try "
+            "again"
         )
     return units
 

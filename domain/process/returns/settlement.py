@@ -100,7 +100,8 @@ def _covered_by_earlier_refunds(
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
             f"the order was {in_shop.label} in the shop, and Orderwright does not know the refunded amount. If the "
-            "shop refunded these goods, settle without a refund; otherwise choose 'ignore'",
+            "shop already refunded these goods, settle without a refund. Otherwise, choose 'ignore' to disregard "
+            "the shop's refund",
             field="earlier_refunds",
         )
     if choice is None and (units or amount):
@@ -108,8 +109,9 @@ def _covered_by_earlier_refunds(
         found += [format_money(_money(paid, amount))] if amount else []
         found += ["an unknown amount in the shop, which cannot be deducted"] if in_shop else []
         raise CommandRefused(
-            f"the customer already got money back ({' and '.join(found)}); choose 'deduct' if that was for these "
-            "goods, or 'ignore' if it was for something else",
+            f"the customer already got money back ({' and '.join(found)}). If the earlier refund covered the same "
+            "goods, choose 'deduct' to subtract it from what the customer gets now. Otherwise, choose 'ignore' to "
+            "refund or replace the goods in full",
             field="earlier_refunds",
         )
     return units if choice is EarlierRefunds.DEDUCT else Counter()
@@ -144,9 +146,9 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
         )
     if amount and terms.earlier_refunds is EarlierRefunds.DEDUCT and not settled.already_refunded:
         raise CommandRefused(
-            f"the earlier refund of {format_money(_money(view, amount))} cannot be deducted from a free "
-            "replacement. If that refund was for these goods, refund their remaining value instead of "
-            "replacing them. If it was for something else, choose 'ignore'",
+            f"the earlier refund of {format_money(_money(view, amount))} cannot be deducted from a free replacement. "
+            "If the earlier refund covered the same goods, choose a refund instead of a replacement. Otherwise, "
+            "choose 'ignore' to send the replacement with no deduction",
             field="earlier_refunds",
         )
 
@@ -193,7 +195,8 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     if credit.amount.amount > (limit := refund_limit(paid) + non_gateway_refunds.refundable(paid)):
         raise CommandRefused(
             f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of the "
-            "payment is left; choose 'deduct' for earlier refunds, or withhold the difference as a fee"
+            "payment is left. To reduce this refund, choose 'deduct' to subtract the order's earlier refunds, or "
+            "withhold the excess amount as a fee"
         )
     return changes + refunds.approve_refund(
         paid,

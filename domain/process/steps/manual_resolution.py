@@ -35,8 +35,7 @@ def resolve_manually(
     """
     if taken and key.step is not Step.AUTHORIZE:
         raise CommandRefused(
-            "only an authorization can be marked as captured, and the failed step is not a payment "
-            "authorization; omit the `captured` option",
+            "omit the `captured` option: it applies only when the failed step is a payment authorization",
             field="taken",
         )
     if is_rejected_refund(view, key):
@@ -44,7 +43,8 @@ def resolve_manually(
     step = DEFINITIONS[key.step]
     if step.manual is None or step.conclude is None or not can_resolve(view, key):
         raise CommandRefused(
-            f"{key}: this step has no pending external call to resolve; retry or discard its dead letter instead"
+            f"{key}: there is no result to record, because this step has no pending external call; retry or discard "
+            "the dead letter instead"
         )
     if happened:
         if not reference.strip() and step.manual.needs_reference:
@@ -98,7 +98,8 @@ def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str,
 def _record_undelivered(view: OrderView, key: JobKey, fate: str, context: Context) -> StepResult:
     if fate not in get_args(fulfillments.Fate):
         raise CommandRefused(
-            "the parcel's outcome must be 'lost' or 'returned'; a parcel still in transit needs no resolution",
+            "the parcel's outcome must be 'lost' or 'returned'; if the parcel is still in transit, do not record an "
+            "outcome",
             field="reference",
         )
     command = fulfillments.RecordUndelivered(fate=cast("fulfillments.Fate", fate), at=context.now)

@@ -145,7 +145,8 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
             raise CommandRefused(f"there is no line {line} in this order", field="lines")
         if quantity > (refundable := remaining[line]):
             raise CommandRefused(
-                f"line {line} has {refundable} paid unit(s) left to refund, not {quantity}", field="lines"
+                f"cannot refund {quantity} unit(s): order line {line} has {refundable} paid unit(s) left to refund",
+                field="lines",
             )
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
 

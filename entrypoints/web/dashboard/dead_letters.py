@@ -117,7 +117,8 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
     if not happened:
         if (reference or captured) and "confirmed" in form:
             raise CommandRefused(
-                "you selected that the operation did not take effect: clear the reference and capture fields",
+                'you selected "The operation had no effect", so leave the reference empty and do not mark the '
+                "payment as captured",
                 field="reference",
             )
         reference, captured = "", False

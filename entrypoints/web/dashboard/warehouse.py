@@ -90,7 +90,8 @@ def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
     form = context.request.form
     if "confirmed" in form and "additional" not in form and _repeats_another_form(context, command):
         raise CommandRefused(
-            "this shortage was already reported; tick the box if more units are missing", field="additional"
+            'this shortage was already reported; if more units are missing, select "This is an additional shortage"',
+            field="additional",
         )
     warning = "A shortage means that the shelf is empty, so the write-off includes all unallocated stock."
     return _confirm(context, command, "continues without the missing units", "Report {units} missing", warning)

@@ -42,11 +42,14 @@ def mail_server(url: str, *, password: str, client: str, tls: ssl.SSLContext | N
     host, user = parts.hostname or "", unquote(parts.username or "")
     security = _security(parts.scheme, host)
     if user and security == "none" and not is_loopback(host):
-        raise Misconfigured("cannot log in to a mail server without TLS: use smtps://, or remove the user from the URL")
+        raise Misconfigured(
+            "cannot log in to a mail server without TLS: use an smtps:// URL. If the server requires no login, "
+            "remove the username from the URL"
+        )
     if bool(user) != bool(password):
         raise Misconfigured(
-            "logging in to the mail server needs both a user in the server URL and the `mail_password` "
-            "setting; set both, or neither"
+            "the mail server credentials are incomplete. Put the username in the URL (smtps://user@host) and the "
+            "password in the `mail_password` setting. If the server requires no login, omit both"
         )
     return MailServer(
         host=host,

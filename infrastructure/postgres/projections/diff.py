@@ -58,9 +58,8 @@ def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
             if min(positions) < build.position:
                 raise CommandRefused(
                     f"cannot compare yet: the live tables are at event position {min(positions)} and the rebuilt "
-                    "tables "
-                    f"are at {build.position}; let a projector with version {old.version} of {model.name} catch up, "
-                    "then retry"
+                    f"tables are at {build.position}. Run `orderwright projector` with version {old.version} of "
+                    f"{model.name} until the live tables catch up, then retry"
                 )
             build.fill_to(pages, positions)
             if build.stop:

@@ -163,7 +163,8 @@ def open_build(connection: Connection, model: Projection, resume: Resume) -> Sha
         live = versions.live(connection, model)
         if live.version == code.version and live.tables != code.tables:
             raise CommandRefused(
-                f"the tables of {name} have changed: increase `version` to {live.version + 1} in the projection class"
+                f"the table definitions of projection {name} have changed, but its version has not: increase "
+                f"`version` to {live.version + 1} in the projection class"
             )
     with connection.transaction():
         versions.discard(connection, name, "build")

@@ -98,9 +98,8 @@ class ShadowTables:
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(
-                f"{names}: the replay stopped because these table names must refer to the new copies that the "
-                "replay builds, but PostgreSQL's search path does not select those copies; nothing was written. "
-                "Check the `search_path` setting in PostgreSQL"
+                f"the replay stopped to avoid writing to the wrong tables ({names}); nothing was written. PostgreSQL "
+                f"did not select the replay's tables in schema {self.schema}: check its `search_path` setting"
             )
         self.stop = apply(self._connection, self.model, page.events)
         return self.stop

@@ -203,7 +203,7 @@ def test_authorization_can_be_resolved_as_already_captured() -> None:
     authorize = JobKey("o1", Step.AUTHORIZE)
     result = steps.resolve_manually(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
     assert apply_result(view, result).payment.taken == "ch_1"
-    with pytest.raises(CommandRefused, match="only an authorization"):
+    with pytest.raises(CommandRefused, match="omit the `captured` option"):
         steps.resolve_manually(view, JobKey("o1", Step.CAPTURE, 1), True, "ch_1", steps.Context(now=NOON), taken=True)
 
 

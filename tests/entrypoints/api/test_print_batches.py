@@ -43,7 +43,7 @@ def test_a_batch_has_each_parcel_once_names_the_others_and_is_logged(client, sho
     assert find_parcel(shop.store, barcode) == ("o1", 1)
     for wrong in (f"{int(barcode) + 1:016}", f"{int(barcode) + 10**6:016}", "0" * 16, "9" * 24, "9" * 40):
         assert find_parcel(shop.store, wrong) is None
-    for parcels, message in (([], "either name"), (["o1"], "a slash"), (["o1/1"] * 201, "limited to 200")):
+    for parcels, message in (([], "choose what to print"), (["o1"], "a slash"), (["o1/1"] * 201, "limited to 200")):
         with pytest.raises(CommandRefused, match=message):
             client.print_labels(parcels=parcels)
 

@@ -63,7 +63,7 @@ def test_data_of_another_major_version_is_rejected(server: EmbeddedPostgres, tmp
     server.start()
     server.stop()
     (tmp_path / "server" / "data" / "PG_VERSION").write_text("13\n")
-    with pytest.raises(Misconfigured, match=f"belongs to PostgreSQL 13, but .* has {find_binaries().major}"):
+    with pytest.raises(Misconfigured, match=f"belongs to PostgreSQL 13, but .* has PostgreSQL {find_binaries().major}"):
         server.start()
 
 

@@ -39,7 +39,7 @@ def test_fill_fails_when_names_resolve_to_live_tables(stored: str, schema: str) 
         connection.execute(LIVE_TABLES_FIRST)
         shadow = ShadowTables(connection, model, schema=schema)
         shadow.create()
-        with pytest.raises(Misconfigured, match=r"stock_levels_v1, stock_backorders_v1: .*nothing was written"):
+        with pytest.raises(Misconfigured, match=r"stock_levels_v1, stock_backorders_v1.*nothing was written"):
             shadow.fill(EventPageReader(size=100, models=[model]), up_to=10**9)
         shadow.drop()
     assert row_versions(stored) == before
