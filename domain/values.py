@@ -51,7 +51,7 @@ NO_ADDRESS = Address(name="", street="", city="", country="ZZ")
 class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One line of an order. `amount` is the price of all its units at placement, in minor units.
 
-    `amount = net price of all units - discount + tax + share`
+    `amount = price of all units before tax and discounts - discount + tax + share`
 
     `discount` and `tax` apply to this line only. `share` is the line's part of the order-level tax minus its part of
     the order-level discount.

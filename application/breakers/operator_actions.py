@@ -4,11 +4,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, State, Transition
 from orderwright.application.breakers.outage_retry_exemption import ExcludeOutageTime, no_outage_credit
 from orderwright.application.breakers.shared_breakers import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.state_machine import apply, expire_override
+from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY

@@ -12,7 +12,7 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.interfaces import steps_calling
+from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.jobs import Step
 

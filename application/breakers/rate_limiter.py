@@ -7,7 +7,7 @@ wait in the job queue, and the oldest job starts first when a token becomes avai
 from collections.abc import Mapping
 from typing import Protocol
 
-from orderwright.application.breakers.interfaces import Grants
+from orderwright.application.breakers.worker_interfaces import Grants
 
 
 class CallRates(Protocol):

@@ -16,7 +16,6 @@ from datetime import datetime, timedelta
 import structlog
 
 from orderwright.application.breakers.call_window import TripReason
-from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.local_state import LocalBreakerState
 from orderwright.application.breakers.model import (
     NEVER,
@@ -44,6 +43,7 @@ from orderwright.application.breakers.outage_retry_exemption import (
 )
 from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
+from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.application.support.greenlets import run_blocking
 from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import (

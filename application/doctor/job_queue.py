@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.model import State
+from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.settings.runtime_settings import EffectiveSettings

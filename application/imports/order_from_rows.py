@@ -182,7 +182,7 @@ class TableOrder(ExportedOrder):
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
             advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
             raise CommandRefused(
-                f"is empty in a row that follows this order and may belong to it; {advice}",
+                f"is empty in the row after this order, so the order may be missing a line; {advice}",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
@@ -190,7 +190,7 @@ class TableOrder(ExportedOrder):
         if not has_total and len(set(map(tuple, rows))) < len(rows):
             raise CommandRefused(
                 "has identical rows, which may be duplicates; remove or merge them. If the rows are "
-                "correct, name the column for `order.total` or `line.line_id` in the mapping file"
+                "correct, add `order.total` or `line.line_id` to the mapping file"
             )
         return rows
 
@@ -251,7 +251,9 @@ class TableOrder(ExportedOrder):
         country = billing_address(ship_to).get("country", "")
         if not "".join(ship_to.values()).isascii() and not _WINDOWS_1252_COUNTRIES.fullmatch(country):
             advice = "pass the file's encoding, such as --encoding cp1252, cp1250 or cp932"
-            raise CommandRefused(f"may be misread, because the file is not UTF-8; {advice}", field="ship_to")
+            raise CommandRefused(
+                f"may contain incorrectly decoded characters, because the file is not UTF-8; {advice}", field="ship_to"
+            )
 
 
 def _texts(row: Cells, fields: Mapping[str, list[int]]) -> dict[str, str]:

@@ -90,7 +90,8 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         if order.text("parent_id") not in {"", "0"}:
             raise CommandRefused(
-                "names a parent order, whose items this order may repeat; to ship this order anyway, set it to 0",
+                "is set, so this is a suborder that may duplicate the items of its parent order; to ship the suborder "
+                "anyway, set parent_id to 0",
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")

@@ -63,7 +63,7 @@ class OrderDetail:
 
     @property
     def paid_at_checkout(self) -> int:
-        """The minor units that the checkout captured. `summary.captured` includes them only once they are used."""
+        """The minor units that the checkout captured. `summary.captured` counts only those applied to a parcel."""
         return sum(self.view.payment.accepted.values())
 
     @property

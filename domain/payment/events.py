@@ -239,7 +239,7 @@ class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
 class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A refund was approved but not yet sent to the gateway. No other refund can use the same money.
 
-    Each parcel is charged separately, so `shares` lists how much to refund from each parcel's charge. `units` and
+    Captured amounts are recorded per parcel, so `shares` lists the amount to refund for each parcel. `units` and
     `shipping` (in minor units) optionally record what the refund covers.
     """
 

@@ -47,7 +47,7 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
 
 
 class StepFailed(TimelineEvent, frozen=True, kw_only=True):
-    """A step failed permanently and was moved to the dead-letter queue.
+    """A step failed permanently, and the worker created a dead letter.
 
     The job stays in the job queue, and an operator can retry it. `unknown` is true if the step's call to an external
     service may have taken effect. Older events lack this field, and it defaults to false.

@@ -25,7 +25,8 @@ T = TypeVar("T")
 def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Backend:
     """Connect to the database and return a thread-safe backend that closes with the runtime.
 
-    An application may have only the database URL. Its default for `warehouses` then says nothing about the pipeline.
+    An application may have only the database URL. The backend then ignores the default value of `warehouses`, which may
+    differ from the setting that the workers use.
     """
     knows_warehouses = has_pipeline_settings or "warehouses" in runtime.settings.model_fields_set
     storage, lock = runtime.storage, RLock()

@@ -79,7 +79,7 @@ def _erase_again(cli: Cli, runtime: "Runtime", eraser: "Eraser", *, yes: bool) -
 
     customers = list(runtime.customers.restored_after_erasure())
     if not customers:
-        cli.echo("nothing to erase again: this database contains no personal data of previously erased customers")
+        cli.echo("no erasures to reapply: this database contains no personal data of previously erased customers")
         return 0
     _confirm(f"the personal data of {len(customers)} previously erased customers", str(len(customers)), yes=yes)
     rejected = 0

@@ -1,7 +1,7 @@
 """Watchdog process that stops the embedded PostgreSQL server if the last process that uses the server is killed.
 
-After a normal exit, that process stops the server itself. The watchdog runs for as long as the server is in use, so it
-imports few modules to save memory.
+In a normal shutdown, the last client stops the server before exiting. The watchdog runs for as long as the server is in
+use, so it imports few modules to save memory.
 """
 
 import fcntl

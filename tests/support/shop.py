@@ -14,7 +14,7 @@ from typing import Any, Generic, TypeVar
 
 from msgspec.structs import replace
 
-from orderwright.application.breakers.interfaces import Breakers, Grants
+from orderwright.application.breakers.worker_interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.engine.batch_processor import BatchProcessor

@@ -16,7 +16,7 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.interfaces import AllClosed, Breakers, steps_not_calling
+from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, steps_not_calling
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
 from orderwright.application.ports.store import JobQueue

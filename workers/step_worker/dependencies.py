@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from orderwright.application.breakers.interfaces import Breakers, Grants
+from orderwright.application.breakers.worker_interfaces import Breakers, Grants
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry

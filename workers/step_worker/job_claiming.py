@@ -11,7 +11,7 @@ limit or circuit breaker restricts a service, the worker claims only the permitt
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 
-from orderwright.application.breakers.interfaces import steps_calling, steps_not_calling
+from orderwright.application.breakers.worker_interfaces import steps_calling, steps_not_calling
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable

@@ -16,7 +16,7 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.interfaces import AllClosed, Breakers
+from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService

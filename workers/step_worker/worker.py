@@ -16,7 +16,7 @@ from dataclasses import asdict
 
 import structlog
 
-from orderwright.application.breakers.interfaces import AllClosed, Breakers, Grants
+from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, Grants
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.support.backoff import Backoff

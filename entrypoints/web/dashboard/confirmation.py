@@ -1,8 +1,10 @@
 """Show the exact effect of an irreversible action, and apply it only after the operator confirms that effect.
 
-Submitting a form with an empty `confirmed` field returns a preview page. Confirming the preview resubmits the form with
-a hash of the previewed changes, so the server keeps no state. For backward compatibility, a POST without a `confirmed`
-field skips the preview.
+The server keeps no state between the two requests. The form's `confirmed` field selects what happens:
+
+- An empty string: show a preview page.
+- A hash of the previewed changes: apply the changes.
+- No such field: apply the changes without a preview, for backward compatibility.
 """
 
 import re

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from orderwright.application.breakers.interfaces import AllClosed
+from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.ports.settings_store import Revision
 from orderwright.application.settings.runtime_settings import effective
 from orderwright.application.settings.startup_settings import load

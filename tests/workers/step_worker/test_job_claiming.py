@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.breakers.interfaces import AllClosed
+from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs

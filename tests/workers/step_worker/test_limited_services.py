@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.breakers.interfaces import AllClosed
 from orderwright.application.breakers.rate_limiter import RateLimiter
+from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.domain import outside
 from orderwright.domain.errors import BreakerOpen, OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.process.jobs import Job, Step
