@@ -166,9 +166,8 @@ class ResolveCancelledReplacement(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not (owed := eligibility.cancelled_replacement_units(view)):
             raise CommandRefused(
-                f"order {self.order_id} has nothing to refund or replace. This action applies only to a replacement "
-                "order that was cancelled before it shipped; check the order ID. If the cancellation is still in "
-                "progress, try again later"
+                f"order {self.order_id} has nothing to refund or replace: this action applies only to cancelled "
+                "replacement orders. Check the order ID, or wait until the order's cancellation is complete"
             )
         claim = returns.ClaimOpened(
             number=self._number(view),

@@ -300,7 +300,7 @@ class SetParcelDetails(_WarehouseReport):
         size = None if self.size_cm is None else tuple(self.size_cm)
         if size is not None and (len(size) != 3 or not all(type(n) in {int, float} and 0 < n <= 1000 for n in size)):
             raise CommandRefused(
-                "must be three lengths (length, width and height), each above 0 and at most 1000 cm", field="size_cm"
+                "must be three numbers (length, width and height), each above 0 and at most 1000 cm", field="size_cm"
             )
         for entry in self.customs:
             if not re.fullmatch(HS_CODE_PATTERN, entry.hs_code):

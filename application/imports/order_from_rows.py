@@ -114,7 +114,10 @@ class TableOrder(ExportedOrder):
     def details(self) -> Details:
         layout, mapping, field = self._layout, self._mapping, self._fields.get
         if self._conflict is not None:
-            advice = "check for two orders with one ID, or move this column to the mapping's [line] section"
+            advice = (
+                "check whether two orders share an ID. If the column describes an order line, move it to the "
+                "[line] section of the mapping file"
+            )
             raise CommandRefused(
                 f"has different values in the order's rows; {advice}", field=layout.names[self._conflict]
             )
@@ -180,17 +183,20 @@ class TableOrder(ExportedOrder):
             return rows
         has_total = "total" in layout.order
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
-            advice = "fill it in, or set fill_down = true in the mapping if the row belongs to the order above it"
+            advice = (
+                "enter the row's order ID, or set fill_down = true in the mapping file to copy missing IDs from "
+                "the row above"
+            )
             raise CommandRefused(
-                f"is empty in the row after this order, so the order may be missing a line; {advice}",
+                f"is empty in the next row, so it is unclear whether that row belongs to this order; {advice}",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
             return list(dict.fromkeys(map(tuple, rows)))
         if not has_total and len(set(map(tuple, rows))) < len(rows):
             raise CommandRefused(
-                "has identical rows, which may be duplicates; remove or merge them. If the rows are "
-                "correct, add `order.total` or `line.line_id` to the mapping file"
+                "has identical rows, which may be duplicates; remove or merge them. If the rows are correct, map a "
+                "column to `order.total` or `line.line_id` in the mapping file"
             )
         return rows
 
@@ -204,7 +210,11 @@ class TableOrder(ExportedOrder):
                 if any(cells.values()):
                     lines[key] = self._line(row, cells, discount)
             elif cells.get("amount") or cells.get("unit_price"):
-                raise CommandRefused("is the same in two different rows; remove the outdated row", field="line_id")
+                raise CommandRefused(
+                    "must be unique within an order, but two rows with different content share a line ID; remove "
+                    "the outdated row",
+                    field="line_id",
+                )
             else:  # a row for a further promotion of the same line
                 lines[key].amount -= discount
                 lines[key].discount += discount

@@ -157,8 +157,8 @@ class ShopifyOrder(ExportedOrder):
         amount = part.amount(key, self._currency)
         if amount and self._currency != self._order.text("currency").upper():
             raise CommandRefused(
-                f"is only in the shop's currency, but the customer paid in {self._currency}; "
-                f"export the order with its `{key}_set` field",
+                f"has an amount only in the shop's currency, but the customer paid in {self._currency}; export the "
+                f"order with its `{key}_set` field",
                 field=key,
             )
         return amount

@@ -58,7 +58,7 @@ def parse_amount(text: str, currency: str, field: str, decimal: str = "", quanti
     exponent = EXPONENTS[currency]
     candidates = _possible_numbers(match[4], decimal, field)
     if len(candidates) > 1 and exponent == 2:
-        advice = 'write two decimals, or set decimal = "." or "," in the mapping'
+        advice = 'write the amount with two decimal places, or set decimal = "." or "," in the mapping file'
         raise CommandRefused(
             f"{match[4]} is ambiguous, because its separator could be a decimal or a thousands separator; {advice}",
             field=field,

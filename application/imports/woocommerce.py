@@ -90,8 +90,8 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         if order.text("parent_id") not in {"", "0"}:
             raise CommandRefused(
-                "is set, so this is a suborder that may duplicate the items of its parent order; to ship the suborder "
-                "anyway, set parent_id to 0",
+                "marks this order as a suborder, and its items could ship twice if the parent order also lists "
+                "them; to ship the suborder anyway, set parent_id to 0",
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")

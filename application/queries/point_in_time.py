@@ -35,7 +35,8 @@ def check_position(store: EventReader, as_of: AsOf) -> None:
     """Reject a position beyond the last event. It is probably a date or a Unix time."""
     if isinstance(as_of, int) and as_of > (head := store.head()):
         raise CommandRefused(
-            f"event position {as_of} is after the last event ({head}); if you meant a date, use the format YYYY-MM-DD"
+            f"event log position {as_of} is after the last event (position {head}); if you meant a date, use the "
+            "format YYYY-MM-DD"
         )
 
 

@@ -122,7 +122,7 @@ class Table:
         for line, cells in records:
             yield line, cells
         if text.ends_mid_line and len(cells) < len(header.names):
-            advice = "export it again, or add a line break if the row is complete"
+            advice = "export the file again. If the row is complete, add a line break at its end"
             raise CommandRefused(f"the file appears to be cut off inside this row; {advice}", field=self._at(line))
 
     def _find_header(self, lines: Iterator[str]) -> "Header":
@@ -142,7 +142,7 @@ class Table:
                 if len(indexes) > 1:
                     rivals = " and ".join(repr(names[index][:40]) for index in indexes[:2])
                     raise CommandRefused(
-                        f"the headers {rivals} could both be the `{name}` column; remove one column",
+                        f"the headers {rivals} could both be the `{name}` column; remove one of the two columns",
                         field=self._at(number),
                     )
             numeric = [matches[column.name][0] for column in self._columns if column.numeric and column.name in matches]

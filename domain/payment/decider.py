@@ -136,8 +136,8 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
         return []
     if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
         raise CommandRefused(
-            "the payment for this parcel can still be captured, so it cannot be written off or recorded as "
-            "paid elsewhere"
+            "cannot write off this parcel's payment or record it as paid elsewhere, because the payment gateway can "
+            "still capture the payment"
         )
     settled = ParcelSettled(
         fulfillment_id=command.fulfillment_id,

@@ -53,7 +53,7 @@ def _open(command: Open) -> Sequence[ReturnEvent]:
         )
     others = "digital, not shipped, in an undelivered parcel or already part of a return"
     if not command.opened.units:
-        raise CommandRefused(f"no unit can be returned: each unit is either {others}")
+        raise CommandRefused(f"no unit can be returned: every unit in the order is {others}")
     for units in command.opened.units:
         if units.quantity > command.available[units.line]:
             raise CommandRefused(
@@ -91,7 +91,7 @@ def _receive(command: Receive, item: Return) -> Sequence[ReturnEvent]:
     for line, quantity in sorted(arrived.items()):
         if quantity > outstanding[line]:
             raise CommandRefused(
-                f"cannot receive {quantity} unit(s): return {command.number} expects {outstanding[line]} more "
+                f"cannot receive {quantity} unit(s): return {command.number} expects only {outstanding[line]} more "
                 f"unit(s) of line {line}; create another return for the extra units",
                 field="lines",
             )

@@ -55,9 +55,15 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
     """Build a router that sends every call to one service. Raises `Misconfigured` if that is not external."""
     choice = str(getattr(settings, f"{name}_service"))
     if choice in {"manual", "none", "rules"}:
-        raise Misconfigured(f"the `{name}_service` setting is `{choice}`, so there is no external service to call")
+        raise Misconfigured(
+            f"this command needs an external service, but the `{name}_service` setting is `{choice}`, which "
+            "uses no external service"
+        )
     if name == "warehouse" and not choice:
-        raise Misconfigured("there is no warehouse service to call, because `warehouse_service` is not set")
+        raise Misconfigured(
+            "this command needs an external warehouse service, but `warehouse_service` is not set; set it to the "
+            "service's URL"
+        )
     services = Services(settings, exit_stack)
     ports: dict[str, Callable[[], Any]] = {
         "payment": services.payments,
@@ -181,8 +187,8 @@ class Services:
             raise Misconfigured("`carrier_service` is set to `easypost`, but the `easypost_api_key` setting is missing")
         if not settings.warehouse_service:
             raise Misconfigured(
-                "EasyPost only sells labels, so `warehouse_service` must specify who ships the parcels: set it to "
-                '"manual" if your staff ships them, or to the URL of your warehouse\'s service'
+                "`warehouse_service` is required with EasyPost, which only sells labels. Set `warehouse_service` to "
+                '"manual" if your staff ships the parcels, or to the URL of your warehouse\'s service'
             )
         client = Client(
             settings.easypost_api_key.get_secret_value(),

@@ -98,9 +98,9 @@ class Projections:
             self.status([name])  # rejects an unknown name
         elif name in {model.name for model in self._select(None)}:
             raise CommandRefused(
-                f"cannot drop the projection {name}, because it is in use. You can drop only a custom projection "
-                "that you have removed from the `projections` setting. To keep the projection and drop only its "
-                "rebuild and rollback tables, use --keep-live"
+                f"cannot drop the projection {name}, because it is in use. To drop a custom projection, first remove "
+                "it from the `projections` setting. To drop only the table copies kept for a rebuild or rollback, "
+                "use --keep-live"
             )
         drop(self._direct, name, keep_live=keep_live)
 

@@ -56,7 +56,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
                 cli.echo(f"{label(row)}: {message}")
             show(number, len(rows))
     if messages > MAX_MESSAGES:
-        cli.echo(f"... and {messages - MAX_MESSAGES} more messages about rows of the file")
+        cli.echo(f"... and {messages - MAX_MESSAGES} more messages not shown")
     succeeded = applied + unchanged
     others = {"unchanged": unchanged, "rejected": len(rows) - succeeded}
     details = "".join(f", {count} {name}" for name, count in others.items() if count)

@@ -42,8 +42,7 @@ MinPosition = Annotated[
     int,
     typer.Option(
         "--min-position",
-        help="wait until the results include all events up to this event log position; "
-        "`orderwright submit` prints the position if you use a read replica",
+        help="before running the query, wait until the data is up to date with this event log position",
         min=0,
     ),
 ]

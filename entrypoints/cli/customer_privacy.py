@@ -42,7 +42,8 @@ def erase(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option(
             "--again",
-            help="erase the data of all previously erased customers again; use this after you restore a backup",
+            help="repeat all earlier GDPR erasures; use this after restoring a backup, which can bring back erased "
+            "personal data",
         ),
     ] = False,
     reason: Annotated[
@@ -69,7 +70,7 @@ def erase(  # noqa: PLR0913 - one parameter per option
         return 0
     cli.echo(f"erased the personal data in {orders} orders and {result.letters} dead letters")
     if result.open_letters:
-        cli.echo(f"{result.open_letters} of these dead letters were open and have been discarded")
+        cli.echo(f"{result.open_letters} of these dead letters were still unresolved, so they were also discarded")
     cli.echo(RETENTION_NOTICE)
     return 0
 
@@ -79,7 +80,7 @@ def _erase_again(cli: Cli, runtime: "Runtime", eraser: "Eraser", *, yes: bool) -
 
     customers = list(runtime.customers.restored_after_erasure())
     if not customers:
-        cli.echo("no erasures to reapply: this database contains no personal data of previously erased customers")
+        cli.echo("nothing was erased: this database contains no restored personal data from earlier GDPR erasures")
         return 0
     _confirm(f"the personal data of {len(customers)} previously erased customers", str(len(customers)), yes=yes)
     rejected = 0
@@ -142,8 +143,8 @@ def encrypt(cli: Cli) -> int:
         return INTERRUPTED
     if incomplete:
         cli.echo(
-            "some orders are not in the `order_summary` read model yet; run this command again after "
-            "`orderwright projector` has caught up"
+            "some orders may still be unencrypted, because they are not in the `order_summary` read model yet; wait "
+            "for `orderwright projector` to catch up, then run this command again"
         )
         return PARTIAL
     cli.echo("no personal data is left in plain text; for older backups, see docs/operations/personal-data.md")

@@ -79,7 +79,9 @@ def list_dead_letters(
         unpaid = "unpaid" in runtime.queries.attention.counts()
     cli.rows([dead_letter_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
     if unpaid:
-        cli.echo("some shipped orders are also unpaid; see `orderwright orders list --payment unpaid`")
+        cli.echo(
+            "note: some orders have shipped but are unpaid; list them with `orderwright orders list --payment unpaid`"
+        )
     if total > len(records):
         cli.echo(
             f"{len(records)} of {total} dead letters shown; pass --before {records[-1].id} for the next page, "

@@ -110,7 +110,9 @@ def _require_test_mode(mode: str, *, is_test: bool) -> None:
     if mode == "live":
         raise Misconfigured("this service is in live mode, so checks would move real money or goods; use a sandbox")
     if mode != "test" and not is_test:
-        raise Misconfigured("this service does not report test mode; if it is a sandbox, pass --sandbox")
+        raise Misconfigured(
+            "the service does not report that it is in test mode; if you are sure that it is a sandbox, pass --sandbox"
+        )
 
 
 def _collect_states(results: "Iterable[CheckResult]", states: set[str]) -> "Iterator[CheckResult]":

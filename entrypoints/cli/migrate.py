@@ -88,8 +88,8 @@ def grants(  # noqa: PLR0913 - one parameter per option
     keys: Annotated[
         str | None,
         typer.Option(
-            help="database role that can access the customers' encryption keys; the `keys_url` setting must "
-            "connect as this role. With this option, the --writer role has no access to the keys"
+            help="database role that gets access to the customers' encryption keys instead of the --writer role; "
+            "use this role as the username in the `keys_url` setting"
         ),
     ] = None,
     broker: Annotated[

@@ -108,8 +108,8 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
         cli.echo(warning)
     if any(row.lines for row in rows) and not (key or dry_run):
         raise Usage(
-            "a file that cancels individual order lines needs --key (or --command-id) with an idempotency key, such "
-            "as ticket-17, so that a rerun does not cancel additional units"
+            "--key (or --command-id) is required when the file cancels individual order lines. Pass an idempotency "
+            "key, such as ticket-17, so that a rerun does not cancel additional units"
         )
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)

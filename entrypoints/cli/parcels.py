@@ -157,7 +157,8 @@ def short(  # noqa: PLR0913 - one parameter per option
     additional: Annotated[
         bool,
         typer.Option(
-            "--additional", help="write off the missing units even if an identical shortage was already reported"
+            "--additional",
+            help="record a new shortage, even if the same quantities were already reported missing from this parcel",
         ),
     ] = False,
     key: Key = "",
@@ -177,8 +178,8 @@ def short(  # noqa: PLR0913 - one parameter per option
     missing = sum(units.quantity for units in result.effect.units)
     if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
         cli.echo(
-            f"the write-off is {total} units: {missing} missing from the parcel, plus the remaining unallocated "
-            f"stock of {total - missing}, because a shortage means that the shelf is empty. Recount the stock, and "
-            "record any units that you find with `orderwright stock adjust`"
+            f"the write-off is {total} units: {missing} missing from the parcel and {total - missing} more that were "
+            "recorded as available. When a SKU is reported missing, Orderwright assumes that the warehouse has none "
+            "left. Recount the stock, and record any units that you find with `orderwright stock adjust`"
         )
     return code

@@ -138,7 +138,11 @@ def drop(
     """Drop the tables and checkpoint of a projection that is no longer in the `projections` setting."""
     with cli.runtime() as runtime:
         runtime.maintenance.projections().drop(name, keep_live=keep_live)
-    cli.echo(f"dropped the rebuild and rollback tables of projection {name}" if keep_live else f"dropped {name}")
+    cli.echo(
+        f"dropped the table copies that were kept for a rebuild or rollback of {name}"
+        if keep_live
+        else f"dropped {name}"
+    )
 
 
 @command(app, "partition", data=True)

@@ -30,9 +30,8 @@ def replay(
         bool,
         typer.Option(
             "--no-switch",
-            help="rebuild the projection tables but keep queries on the old tables;"
-            " continue with `projections diff`"
-            " and `projections switch`",
+            help="build new projection tables, but do not switch queries to them; afterward, run `projections diff` "
+            "and `projections switch`",
         ),
     ] = False,
     restart: Annotated[
@@ -48,7 +47,7 @@ def replay(
     interrupted replay resumes where it stopped, unless the projection's code has changed.
     """
     if verify and (no_switch or restart):
-        raise Usage("--verify does not rebuild projections: remove --no-switch and --restart")
+        raise Usage("--verify cannot be combined with --no-switch or --restart, which apply only to a rebuild")
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         if dry_run:
@@ -109,10 +108,9 @@ def run_replay(
             cli.echo(f"{name} is now version {outcome.version}: restart any projector that runs another version")
         if not outcome.reason and before.get(name) == outcome.version and name in projections.configured_names():
             cli.echo(
-                f"warning: {name} is still version {outcome.version}. If you changed the projection's "
-                "code, a running projector still uses the old code and writes wrong rows to the rebuilt "
-                f"tables. In that case, increase `version`, run `orderwright replay {name}` again, and "
-                "restart the projector"
+                f"warning: {name} is still version {outcome.version}, so a running projector cannot detect code "
+                "changes and may write wrong rows. If you changed the projection's code, increase `version`, run "
+                f"`orderwright replay {name}` again, and restart the projector"
             )
     if not build_only:
         warn_if_unassigned(cli, runtime, [outcome.name for outcome in outcomes if not outcome.reason])

@@ -69,8 +69,7 @@ def get(
     cli.rows(rows, LIST_COLUMNS)
     if cli.output_format == "table":
         cli.echo(
-            f"settings version {current.version}; a setting with no version in the table has no runtime override, so "
-            "the table shows its value from your local configuration"
+            f"settings version {current.version}; settings listed without a version come from your local configuration"
         )
 
 

@@ -89,9 +89,9 @@ def receive(  # noqa: PLR0913 - one parameter per option
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
-            f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. The "
-            "delay allows products that arrive separately to ship in one parcel. To change the delay, set "
-            "`consolidation_window_s`"
+            f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. If "
+            "more of an order's products arrive during the delay, they can ship in the same parcel. To change the "
+            "delay, set `consolidation_window_s`"
         )
     return OK
 
@@ -155,8 +155,8 @@ def adjust(  # noqa: PLR0913 - one parameter per option
         checked_id(key, "--key")
     elif file is not None and not dry_run:
         raise Usage(
-            "--file needs --key (or --command-id) with an idempotency key, such as count-2026-06, so that "
-            "a rerun does not adjust the stock twice"
+            "--file needs --key (or --command-id). Pass an idempotency key, such as count-2026-06, so that a rerun "
+            "does not adjust the stock twice"
         )
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)

@@ -72,7 +72,7 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
 
 def _print_stop_reason(cli: Cli, report: "SubmitReport") -> None:
     if report.unknown:
-        cli.echo(f"{report.unknown} orders got no response; submit the file again (duplicates are skipped)")
+        cli.echo(f"{report.unknown} orders were sent but not confirmed; submit the file again (duplicates are skipped)")
     if report.stopped:
         cli.echo(f"stopped: {report.stopped}")
     if report.interrupted:

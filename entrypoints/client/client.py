@@ -310,7 +310,8 @@ class Client:
                     return order
                 if order.outcome and isinstance(until, str):
                     raise CommandRefused(
-                        f"stopped waiting: order {order_id} closed as {order.outcome}, so it will not be {until}"
+                        f"stopped waiting: order {order_id} closed as {order.outcome}, so it can never reach the "
+                        f"state '{until}'"
                     )
                 state = f"its status is {order.status}"
             if (remaining := deadline - time.monotonic()) <= 0:

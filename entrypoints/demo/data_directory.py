@@ -86,7 +86,7 @@ def _require_demo_directory(directory: Path) -> None:
         raise Misconfigured(f"{directory} is not a directory: choose another --data-dir")
     if directory.exists() and not (directory / MARKER_FILE).exists() and any(directory.iterdir()):
         raise Misconfigured(
-            f"{directory} contains non-demo files, and the demo resets its directory: choose another --data-dir"
+            f"{directory} contains non-demo files, which the demo would delete: choose another --data-dir"
         )
 
 

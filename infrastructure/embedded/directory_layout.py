@@ -70,7 +70,7 @@ class Layout:
         if not stat.S_ISDIR(state.st_mode) or state.st_uid not in {expected, os.geteuid()}:
             raise Misconfigured(
                 f"the PostgreSQL socket directory {directory} belongs to another user. Remove that directory, or set "
-                "--data-dir to another path that is short enough for a Unix socket."
+                "--data-dir to a different, short path."
             )
         account.chown(directory)
         make_private(directory)

@@ -115,9 +115,7 @@ def check_nodes(settings: BrokerSettings) -> None:
     """Raise `Misconfigured` unless all nodes have a host and the same scheme, and the TLS files exist."""
     schemes = {urlsplit(node).scheme for node in settings.nodes}
     if len(schemes) != 1 or not schemes <= set(KIND_BY_SCHEME):
-        raise Misconfigured(
-            "the broker URL lists several nodes, so all of them must use the same scheme, either amqp:// or amqps://"
-        )
+        raise Misconfigured("all nodes in the broker URL must use the same scheme, either amqp:// or amqps://")
     if any(not urlsplit(node).hostname for node in settings.nodes if settings.kind == "amqp"):
         raise Misconfigured("broker URL: a node has no host; write amqps://user:password@host:5671/vhost")
     files = {"broker_ca": settings.ca, "broker_cert": settings.certificate, "broker_key": settings.key}

@@ -29,8 +29,8 @@ def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
                 raise Misconfigured(f"metrics_address: cannot listen on {host}:{port}: {error}") from None
     else:
         raise Misconfigured(
-            "metrics_address: every port is in use; each process on this host needs its own port, so set "
-            f"a larger range, such as {host}:{ports[0]}-{ports[-1] + 10}"
+            "metrics_address: every port in the configured range is in use; each process on this host needs its own "
+            f"port, so set a larger range, such as {host}:{ports[0]}-{ports[-1] + 10}"
         )
     log.info("serving metrics", url=f"http://{host}:{server.server_port}/metrics")
     try:

@@ -40,7 +40,9 @@ class ApiTokens:
         arguments = {"name": name, "sha256": _hash(secret), "scopes": sorted(set(map(str, scopes))), "actor": actor}
         with self._database.connection() as connection:
             if not connection.execute(_SQL["create"], arguments).rowcount:
-                raise CommandRefused(f"an active or revoked token is already named {name}; choose another name")
+                raise CommandRefused(
+                    f"the name {name} is already used by an active or revoked token; choose another name"
+                )
         return secret
 
     def revoke(self, name: str, *, actor: str) -> None:

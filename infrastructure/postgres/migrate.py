@@ -173,13 +173,14 @@ def _check_compatible(applied: Mapping[int, _Applied], migrations: list[Migratio
             )
         if version > PGMQ_VERSION and by_version[version].checksum != row.checksum:
             raise Misconfigured(
-                f"{by_version[version].name}.sql was changed after it had been applied: "
-                "restore it and put the change into a new file."
+                f"{by_version[version].name}.sql was changed after it had been applied: restore the original file "
+                "and put the change into a new migration."
             )
     for migration in migrations:
         if migration.version < last and migration.version not in applied:
             raise Misconfigured(
-                f"{migration.name}.sql is numbered below the newest migration applied to the database: renumber it."
+                f"{migration.name}.sql has a lower number than the last applied migration: rename the file with a "
+                f"number above {last}."
             )
 
 

@@ -62,7 +62,7 @@ def test_shipped_but_unpaid_order_is_reported_until_collected(
         await_that(lambda: order(program)["payment"] == "unpaid")
         await_that(lambda: program.call("orders", "list", "--payment", "unpaid", "--json").json())
         assert "orderwright orders collect A-1" in program.call("orders", "show", "A-1").out
-        assert "shipped orders are also unpaid" in program.call("dlq", "list").err
+        assert "orders have shipped but are unpaid" in program.call("dlq", "list").err
         findings = {entry["check"]: entry for entry in program.call("doctor", "--json").json()}
         assert (findings["sent, not paid"]["state"], findings["sent, not paid"]["why"]) == ("fail", "A-1")
         assert program.call("orders", "collect", "A-1", "--note", "called them").code == 0

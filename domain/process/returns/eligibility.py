@@ -29,9 +29,8 @@ def require_claimable_units(view: OrderView, parcel: int) -> Counter[int]:
     """Return `claimable_units`. Raises `CommandRefused` if there are none."""
     if not (units := claimable_units(view, parcel)):
         raise CommandRefused(
-            f"parcel {parcel} has nothing left to refund or reship: each unit is already resolved or part of a "
-            "return. If a return is open but the customer will not send the goods back, cancel the return and try "
-            "again"
+            f"parcel {parcel} has nothing left to refund or reship: each unit was already settled or is part of a "
+            "return. To refund or reship units that are in an open return, cancel that return first"
         )
     return units
 

@@ -99,9 +99,9 @@ def _covered_by_earlier_refunds(
     in_shop = refunded_in_shop(paid)
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
-            f"the order was {in_shop.label} in the shop, and Orderwright does not know the refunded amount. If the "
-            "shop already refunded these goods, settle without a refund. Otherwise, choose 'ignore' to disregard "
-            "the shop's refund",
+            f"the order was {in_shop.label} in the shop, but the refunded amount is unknown. If the shop's refund "
+            "covered these goods, choose the no-refund option. Otherwise, choose 'ignore' to refund or replace the "
+            "goods in full",
             field="earlier_refunds",
         )
     if choice is None and (units or amount):
@@ -195,8 +195,8 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     if credit.amount.amount > (limit := refund_limit(paid) + non_gateway_refunds.refundable(paid)):
         raise CommandRefused(
             f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of the "
-            "payment is left. To reduce this refund, choose 'deduct' to subtract the order's earlier refunds, or "
-            "withhold the excess amount as a fee"
+            "payment is left to refund. Either choose 'deduct' to subtract the order's earlier refunds from this "
+            "refund, or enter a fee to withhold the difference"
         )
     return changes + refunds.approve_refund(
         paid,

@@ -85,8 +85,8 @@ def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str,
     """Record that the refund was paid outside the gateway, for example by bank transfer."""
     if not happened:
         raise CommandRefused(
-            "the gateway rejected the refund, so it is already recorded as not paid. To send the refund again, "
-            "retry the dead letter. To cancel the refund, use `orderwright payments withdraw`"
+            "this refund is already recorded as not paid, because the payment gateway rejected it. To send the "
+            "refund again, retry the dead letter. To cancel the refund, use `orderwright payments withdraw`"
         )
     number, parcel, _ = view.payment.share_of(key.ordinal)
     settle = payments.SettleRefund(

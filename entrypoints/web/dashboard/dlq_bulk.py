@@ -37,8 +37,8 @@ def process_batch(context: RequestContext) -> Page:
         total = manager.count(matching)
         if _number(context.request, "count") != total:
             raise CommandRefused(
-                f"the confirmation number is wrong: {total} dead letters match the filter now, so enter {total} to "
-                "confirm",
+                f"the count that you entered is wrong: {total} dead letters match the filter now, so enter {total} "
+                "to confirm",
                 field="count",
             )
     previous = {name: _number(context.request, name) for name in ("done", "not_done")}

@@ -96,7 +96,8 @@ def refund(context: RequestContext, order_id: str) -> ViewResult:
     for option, is_entered in entered.items():
         if is_entered and option is not scope:
             raise CommandRefused(
-                "this field belongs to a refund option that is not selected: clear the field, or select that option",
+                "you filled in this field but selected a different refund option: clear the field, or change the "
+                "refund option",
                 field=option,
             )
     if not entered.get(scope, True):

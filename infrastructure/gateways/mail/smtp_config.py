@@ -43,7 +43,7 @@ def mail_server(url: str, *, password: str, client: str, tls: ssl.SSLContext | N
     security = _security(parts.scheme, host)
     if user and security == "none" and not is_loopback(host):
         raise Misconfigured(
-            "cannot log in to a mail server without TLS: use an smtps:// URL. If the server requires no login, "
+            "logging in to the mail server requires TLS: use an smtps:// URL. If the server requires no login, "
             "remove the username from the URL"
         )
     if bool(user) != bool(password):

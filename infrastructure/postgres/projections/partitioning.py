@@ -33,8 +33,7 @@ def partition(dsn: str, partitions: int, names: Iterable[str | Projection] | Non
     models = read_models(names)
     if custom := [model.name for model in models if not model.built_in]:
         raise Misconfigured(
-            f"cannot partition a custom projection: {custom[0]} must receive all events in sequence; only "
-            "built-in projections have partitions"
+            f"cannot partition a custom projection ({custom[0]}); only built-in projections support partitions"
         )
     model_names = [model.name for model in models]
     with translate_errors(), connect(dsn, application="orderwright partitions") as connection:

@@ -98,8 +98,8 @@ class ShadowTables:
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(
-                f"the replay stopped to avoid writing to the wrong tables ({names}); nothing was written. PostgreSQL "
-                f"did not select the replay's tables in schema {self.schema}: check its `search_path` setting"
+                "the replay stopped because PostgreSQL resolves these table names outside the replay's schema "
+                f"{self.schema}: {names}; nothing was written. Check PostgreSQL's `search_path` setting"
             )
         self.stop = apply(self._connection, self.model, page.events)
         return self.stop

@@ -75,8 +75,8 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
         previous = versions.read(connection, name, "previous")
         if previous is None:
             raise CommandRefused(
-                f"{name} has no previous tables to roll back to: run `orderwright replay {name}` with the "
-                "earlier code of the projection"
+                f"{name} has no previous tables to roll back to: restore the projection's earlier code, then run "
+                f"`orderwright replay {name}`"
             )
         if model.built_in and not previous.same_code(code):
             raise CommandRefused(
@@ -136,8 +136,8 @@ def _switch(connection: Connection, shadow: ShadowTables, new: versions.Version,
     for table in new.tables:
         if table not in old.tables and ddl.exists(ddl.live(table)):
             raise CommandRefused(
-                f"the projection {name} needs the table name {table}, which is in use: rename the existing "
-                "table, then retry"
+                f"the projection {name} cannot create the table {table}, because a table with that name already "
+                "exists: rename the existing table, then retry"
             )
         ddl.promote(table, shadow.schema, keep_in=keep_in)
     versions.discard(connection, name, "build" if is_build else "previous")

@@ -96,7 +96,7 @@ def test_a_token_is_hashed_audited_and_revocable(api, module_database, monkeypat
     assert "erp" in run(["tokens", "list"]).stdout
     assert run(["tokens", "revoke", "erp"]).exit_code == 0
     assert api.send("GET", "/orders", token=token).status == 401
-    assert "already named erp" in run(create).stderr
+    assert "erp is already used" in run(create).stderr
     with psycopg.connect(module_database) as connection:
         [(row, used_at)] = connection.execute("SELECT t::text, last_used_at FROM api_tokens t WHERE name = 'erp'")
         [(meta,)] = connection.execute("SELECT meta::text FROM events WHERE stream = 'order-erp'")

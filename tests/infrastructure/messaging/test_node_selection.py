@@ -44,8 +44,8 @@ def test_a_url_may_name_several_nodes() -> None:
 @pytest.mark.parametrize(
     ("url", "why"),
     [
-        ("amqp://one.example;amqps://two.example", "all of them"),
-        ("amqp://one.example;pgmq://two.example", "all of them"),
+        ("amqp://one.example;amqps://two.example", "the same scheme"),
+        ("amqp://one.example;pgmq://two.example", "the same scheme"),
         ("amqps://;amqps://two.example", "has no host"),
     ],
 )

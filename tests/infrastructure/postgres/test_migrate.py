@@ -118,7 +118,7 @@ def test_a_file_numbered_below_the_last_applied_one_is_rejected(empty_database: 
     (directory / "0002_notes.sql").write_text("SELECT 1;")
     migrate.up(empty_database, folder=directory)
     (directory / "0001_late.sql").write_text("SELECT 1;")
-    with pytest.raises(Misconfigured, match="0001_late.sql is numbered below"):
+    with pytest.raises(Misconfigured, match="0001_late.sql has a lower number"):
         migrate.up(empty_database, folder=directory)
 
 
