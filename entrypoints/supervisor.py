@@ -1,7 +1,9 @@
 """Start, restart and stop the child processes of `orderwright dev` and `orderwright demo`.
 
-Each child runs in its own Unix session, so Ctrl-C reaches only the parent (the supervisor), which then stops the
-children in stages. Each child also watches a pipe from the supervisor, and exits if the supervisor is killed.
+Each child runs in its own Unix session, so Ctrl-C reaches only the parent process (the supervisor). The supervisor then
+stops the children one group at a time.
+
+A pipe connects the supervisor to each child. If the supervisor is killed, the pipe closes and the child exits.
 """
 
 import os

@@ -19,7 +19,7 @@ def doctor(
         bool,
         typer.Option(
             "--verify-all",
-            help="also read the whole event log and check that the other stored data is consistent with it",
+            help="also read the whole event log and check that the data derived from it matches the events",
         ),
     ] = False,
 ) -> int:

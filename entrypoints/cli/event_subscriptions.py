@@ -38,8 +38,8 @@ def delete(
 
     if not yes:
         raise Usage(
-            f"deleting subscription {name!r} also deletes its checkpoint (its position in the event log). If you "
-            "restart the subscription's consumer, the consumer may skip or repeat events; pass --yes to confirm"
+            f"deleting subscription {name!r} also deletes its checkpoint (its position in the event log). If a "
+            "program subscribes with this name again, it may skip or repeat events; pass --yes to confirm"
         )
     with cli.runtime() as runtime:
         cli.log_quietly()

@@ -36,7 +36,8 @@ def events(  # noqa: PLR0913 - one parameter per option
         str | None,
         typer.Option(
             metavar="ID",
-            help="show only the events of the order with this ID; changes to stock levels are not included",
+            help="show only the events of the order with this ID; stock events are left out, even if this order "
+            "caused them",
         ),
     ] = None,
     since: Annotated[
@@ -53,7 +54,9 @@ def events(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.ports.event_feed import EventFilter
 
     if follow and cli.output_format == "json":
-        raise Usage("--follow cannot print one JSON array; use --output jsonl")
+        raise Usage(
+            "--follow prints events continuously, so the output cannot be a single JSON array; use --output jsonl"
+        )
     if follow and until is not None:
         raise Usage("--follow and --until cannot be combined; remove one")
     try:

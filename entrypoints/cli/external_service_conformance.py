@@ -1,4 +1,8 @@
-"""`orderwright services`: test a custom payment, carrier, warehouse, email or risk service, or print its API spec."""
+"""`orderwright services`: test that a custom external service implements the API that Orderwright expects.
+
+The service types are payment, carrier, warehouse, email and risk. A subcommand prints the OpenAPI document of each
+type.
+"""
 
 import sys
 from dataclasses import asdict
@@ -43,7 +47,9 @@ def check(  # noqa: PLR0913 - one parameter per option
     ] = False,
     token: Annotated[str, typer.Option(help="payment token to use for testing an approved payment")] = "tok_visa",  # noqa: S107 - test card
     declined: Annotated[str, typer.Option(help="payment token to use for testing a declined payment")] = "",
-    currency: Annotated[str, typer.Option(help="currency for testing a payment or risk service")] = "EUR",
+    currency: Annotated[
+        str, typer.Option(help="currency to use when testing a payment service or a risk service")
+    ] = "EUR",
     sku: Annotated[
         str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have this SKU in stock")
     ] = "CHECK",
@@ -108,7 +114,7 @@ def openapi(
 
 def _require_test_mode(mode: str, *, is_test: bool) -> None:
     if mode == "live":
-        raise Misconfigured("this service is in live mode, so checks would move real money or goods; use a sandbox")
+        raise Misconfigured("this service is in live mode, so testing it would move real money or goods; use a sandbox")
     if mode != "test" and not is_test:
         raise Misconfigured(
             "the service does not report that it is in test mode; if you are sure that it is a sandbox, pass --sandbox"

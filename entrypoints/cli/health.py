@@ -1,6 +1,7 @@
 """`orderwright health`: liveness and readiness probes for containers.
 
-To start faster, the CLI normally runs the probe directly, without loading this Typer command.
+This module provides the help text and a fallback implementation. Probes must start quickly, so the CLI's entry point
+normally runs them without importing this module.
 """
 
 from pathlib import Path
@@ -17,7 +18,8 @@ RuntimeDir = Annotated[
     Path | None,
     typer.Option(
         "--runtime-dir",
-        help=f"directory of the process's heartbeat file (env {heartbeat_probes.RUNTIME_DIR_VARIABLE})",
+        help="directory that contains the heartbeat file of the process to check (environment variable: "
+        f"{heartbeat_probes.RUNTIME_DIR_VARIABLE})",
         show_default=False,
     ),
 ]

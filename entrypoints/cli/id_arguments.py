@@ -1,4 +1,4 @@
-"""Validate IDs given on the command line and encode them for storage."""
+"""Validate IDs given on the command line, and convert them to the format that the database stores."""
 
 from unicodedata import normalize
 

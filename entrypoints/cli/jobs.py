@@ -26,14 +26,14 @@ def list_jobs(
     state: Annotated[
         str | None, typer.Option(help="filter by job state: ready, running or dead (moved to the dead-letter queue)")
     ] = None,
-    limit: Annotated[int, typer.Option(help="maximum number of jobs", min=1)] = 200,
+    limit: Annotated[int, typer.Option(help="maximum number of jobs to list", min=1)] = 200,
 ) -> None:
     """List scheduled, running and failed jobs."""
     with cli.runtime() as runtime:
         jobs = runtime.queries.jobs.find(order_id=parse_id(order, "--order") if order else None, state=state)
     cli.rows([job_row(job) for job in jobs[:limit]], COLUMNS, empty="no jobs")
     if len(jobs) > limit:
-        cli.echo(f"{limit} of {len(jobs)} jobs shown; --limit shows more")
+        cli.echo(f"{limit} of {len(jobs)} jobs shown; increase --limit to show more")
 
 
 def job_row(job: "JobRow") -> dict[str, Any]:

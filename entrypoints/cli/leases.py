@@ -1,4 +1,7 @@
-"""`orderwright leases`: show which process holds each lease (a distributed lock with a timeout) and its expiry."""
+"""`orderwright leases`: show which process holds each lease and when the lease expires.
+
+A lease is a distributed lock with a timeout.
+"""
 
 from dataclasses import asdict
 

@@ -1,4 +1,4 @@
-"""Former names of commands, options and option values. They are still accepted, but help does not show them."""
+"""Aliases for renamed commands, options and option values. The old names still work, but `--help` omits them."""
 
 ALIASES = {
     # Commands. An exact match takes precedence, so `settings watch` is not affected.

@@ -1,4 +1,4 @@
-"""`orderwright migrate`: manage database schema migrations and privileges."""
+"""`orderwright migrate`: migrate the database schema, and manage the privileges of database roles."""
 
 from dataclasses import asdict
 from typing import Annotated
@@ -59,8 +59,7 @@ def sql(
         bool,
         typer.Option(
             "--outbox",
-            help="instead of the migrations, print the SQL that creates the outbox table in your application's "
-            "database",
+            help="print only the SQL that creates the outbox table; run that SQL in your own application's database",
         ),
     ] = False,
 ) -> None:
@@ -88,14 +87,14 @@ def grants(  # noqa: PLR0913 - one parameter per option
     keys: Annotated[
         str | None,
         typer.Option(
-            help="database role that gets access to the customers' encryption keys instead of the --writer role; "
-            "use this role as the username in the `keys_url` setting"
+            help="database role that may access the customers' encryption keys. If you pass --keys, the --writer "
+            "role loses that access. Use the --keys role as the username in the `keys_url` setting"
         ),
     ] = None,
     broker: Annotated[
         str | None, typer.Option(help="database role for the message queues in PostgreSQL (pgmq:// broker)")
     ] = None,
-    sql_only: Annotated[bool, typer.Option("--sql", help="print the statements instead of executing them")] = False,
+    sql_only: Annotated[bool, typer.Option("--sql", help="print the SQL statements instead of executing them")] = False,
 ) -> int:
     """Grant existing database roles the minimum privileges they need, and revoke all others.
 
@@ -113,7 +112,10 @@ def grants(  # noqa: PLR0913 - one parameter per option
         remaining = migrations.grant(names)
     cli.echo(f"privileges granted to {', '.join(names.values())}")
     for statement in remaining:
-        cli.echo(f"insufficient privileges; ask a database administrator to run: {statement}")
+        cli.echo(
+            "your database role has insufficient privileges for this statement; ask a database administrator to "
+            f"run: {statement}"
+        )
     return 0
 
 

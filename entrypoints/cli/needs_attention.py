@@ -1,4 +1,7 @@
-"""`orderwright attention`: list or dismiss problems that need an operator, and record refunds paid manually."""
+"""`orderwright attention`: list and dismiss problems that need an operator.
+
+An operator can also record that a customer was refunded outside Orderwright.
+"""
 
 import shlex
 from typing import TYPE_CHECKING, Annotated, Any
@@ -54,7 +57,10 @@ def list_items(
     if page.next:
         cli.echo(f"next page: --after {shlex.quote(page.next)}")
     if lag_s > MAX_LAG_S:
-        cli.echo(f"the list may be incomplete: `orderwright projector` is {lag_s:.0f} s behind or not running")
+        cli.echo(
+            f"the list may be incomplete: `orderwright projector` is {lag_s:.0f} s behind the event log and may have "
+            "stopped"
+        )
 
 
 @command(app, "dismiss")

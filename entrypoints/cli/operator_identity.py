@@ -1,4 +1,4 @@
-"""Determine which operator is running a CLI command and why. Both are stored with the change for auditing."""
+"""Get the operator's username and the `--reason` text, which CLI commands store with each change for auditing."""
 
 import getpass
 from typing import Annotated
@@ -7,7 +7,7 @@ import typer
 
 from orderwright.entrypoints.cli.exit_codes import Usage
 
-Reason = Annotated[str, typer.Option("--reason", help="an explanation, stored with the change")]
+Reason = Annotated[str, typer.Option("--reason", help="why you are making this change; stored for auditing")]
 
 
 def current_actor() -> str:
@@ -28,5 +28,5 @@ def note(text: str, option: str = "--note") -> str:
 def required_reason(reason: str) -> str:
     """Validate `--reason`. Raises `Usage` if it is empty."""
     if not reason.strip():
-        raise Usage("--reason is required; it is stored with the change")
+        raise Usage("--reason is required; explain why you are making this change")
     return note(reason.strip(), "--reason")

@@ -108,8 +108,8 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
         cli.echo(warning)
     if any(row.lines for row in rows) and not (key or dry_run):
         raise Usage(
-            "--key (or --command-id) is required when the file cancels individual order lines. Pass an idempotency "
-            "key, such as ticket-17, so that a rerun does not cancel additional units"
+            "--key (or --command-id) is required when the CSV file lists individual order lines to cancel. Pass an "
+            "idempotency key, such as ticket-17, so that a rerun does not cancel additional units"
         )
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
@@ -192,7 +192,8 @@ def release(
     *,
     order_id: OrderId,
     reason: Annotated[
-        HoldReason | None, typer.Option(help="release only the hold with this reason (default: all holds)")
+        HoldReason | None,
+        typer.Option(help="release only the hold that was placed for this reason (default: all holds)"),
     ] = None,
     note: Note = "",
     key: Key = "",
@@ -212,10 +213,14 @@ def change(  # noqa: PLR0913 - one parameter per option
     order_id: OrderId,
     ship_to: Annotated[
         Path | None,
-        typer.Option(help="JSON file with the new shipping address, in the format used in orders; - is standard input"),
+        typer.Option(
+            help="JSON file with the new shipping address, in the same format as the address in a submitted order; "
+            "pass - to read standard input"
+        ),
     ] = None,
     payment_token_file: Annotated[
-        Path | None, typer.Option(help="file with the new payment token from the payment gateway; - is standard input")
+        Path | None,
+        typer.Option(help="file with the new payment token from the payment gateway; pass - to read standard input"),
     ] = None,
     note: Annotated[str, typer.Option(help="an explanation of the address change")] = "",
     key: Key = "",
@@ -249,8 +254,8 @@ def collect(
     how: Annotated[
         CollectChoice,
         typer.Option(
-            help="how to settle the unpaid amount: charge the customer again, record it as paid elsewhere, or write "
-            "it off"
+            help="how to settle the unpaid amount: retry the charge, record that the customer paid another way, or "
+            "write off the amount"
         ),
     ] = CollectChoice.AGAIN,
     note: Note = "",

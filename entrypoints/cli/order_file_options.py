@@ -23,7 +23,8 @@ FromShop = Annotated[
     Literal["shopify", "woocommerce", "amazon", "orderwright"] | None,
     typer.Option(
         "--from",
-        help="format of the order file (default: detected from the file; piped input is read as orderwright JSON)",
+        help="format of the order file (default: detected from the file; standard input is read as Orderwright's "
+        "own JSON format)",
     ),
 ]
 MappingFile = Annotated[
@@ -33,7 +34,7 @@ MappingFile = Annotated[
     ),
 ]
 Encoding = Annotated[
-    str | None, typer.Option(help="character encoding of the order file if it is not Unicode, such as cp1252")
+    str | None, typer.Option(help="character encoding of the order file, such as cp1252; not needed for Unicode files")
 ]
 IdPrefix = Annotated[
     str,

@@ -49,7 +49,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option("--stuck", help="list only orders that need an operator (see `orderwright attention list`)"),
     ] = False,
-    limit: Annotated[int, typer.Option(help="maximum number of orders", min=1, max=100_000)] = 50,
+    limit: Annotated[int, typer.Option(help="maximum number of orders to list", min=1, max=100_000)] = 50,
     at_least: MinPosition = 0,
 ) -> None:
     """List orders, newest first, with the reason for any that are stuck."""
@@ -80,7 +80,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
             rows = (_format_amounts(row) for row in rows)
         count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
-        cli.echo(f"showing the newest {limit} orders; --limit shows more")
+        cli.echo(f"showing the newest {limit} orders; increase --limit to show more")
 
 
 def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> None:

@@ -75,7 +75,8 @@ def update(
     cli: Cli,
     endpoint: EndpointId,
     url: Annotated[
-        str | None, typer.Option(help="new URL of the webhook endpoint; pending webhooks are also sent to this URL")
+        str | None,
+        typer.Option(help="new URL of the webhook endpoint; webhooks that are already queued will use the new URL too"),
     ] = None,
     event: Annotated[list[str] | None, typer.Option(help=EVENT_HELP)] = None,
 ) -> None:
@@ -124,7 +125,8 @@ def deliveries(
 
 @command(app, "resend")
 def resend(
-    cli: Cli, delivery: Annotated[list[int], typer.Argument(help="delivery IDs, as shown by `webhooks deliveries`")]
+    cli: Cli,
+    delivery: Annotated[list[int], typer.Argument(help="webhook delivery IDs, as shown by `webhooks deliveries`")],
 ) -> None:
     """Send webhooks again, with the same `webhook-id` header and body."""
     with _manager(cli) as manager:
@@ -173,9 +175,11 @@ def remove(
     *,
     yes: Annotated[bool, typer.Option("--yes", help="confirm that the webhook endpoint should be deleted")] = False,
 ) -> None:
-    """Delete a webhook endpoint with its pending deliveries and history."""
+    """Delete a webhook endpoint with its unsent webhooks and its delivery history."""
     if not yes:
-        raise Usage(f"removing endpoint {endpoint} deletes its pending deliveries and history; pass --yes to confirm")
+        raise Usage(
+            f"removing endpoint {endpoint} deletes its unsent webhooks and its delivery history; pass --yes to confirm"
+        )
     with _manager(cli) as manager:
         manager.remove(endpoint, actor=current_actor())
     cli.echo(f"removed endpoint {endpoint}")

@@ -1,4 +1,4 @@
-"""`orderwright parcels reship`, `refund` and `close`: resolve a lost, damaged or returned parcel."""
+"""`orderwright parcels reship|refund|close`: decide what a customer gets for a lost, damaged or returned parcel."""
 
 from functools import partial
 from typing import Annotated
@@ -25,7 +25,11 @@ Affected = Annotated[
     ),
 ]
 Restock = Annotated[
-    bool, typer.Option("--restock", help="add the parcel's goods to stock, because they are back at the warehouse")
+    bool,
+    typer.Option(
+        "--restock",
+        help="put the parcel's goods back into stock; use this option if the parcel came back to the warehouse",
+    ),
 ]
 
 

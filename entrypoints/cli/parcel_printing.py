@@ -23,11 +23,12 @@ Orders = Annotated[
 Parcels = Annotated[
     list[str] | None,
     typer.Option(
-        help="parcel to print, such as SHOP-7/2; the parcel number alone is enough if you pass exactly one order ID"
+        help="parcel to print a document for, as ORDER/NUMBER, such as SHOP-7/2; if you pass exactly one ORDER "
+        "argument, NUMBER alone is enough"
     ),
 ]
 Warehouse = Annotated[
-    str | None, typer.Option(help="print only the parcels that are waiting to ship from this warehouse")
+    str | None, typer.Option(help="print documents only for the parcels that are waiting to ship from this warehouse")
 ]
 File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
 
@@ -96,7 +97,7 @@ def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
     write_document(cli, batch.content, batch.media_type, file, default_name=kind)
     if batch.has_more:
         cli.echo(
-            "the pick list has more parcels than fit in one batch; ship the printed parcels and print again, "
-            "or pass the IDs of the remaining orders"
+            "the pick list has more parcels than fit in one batch; to print the rest, either pass the remaining "
+            "order IDs, or mark this batch as shipped and run the command again"
         )
     return PARTIAL if batch.skipped or batch.has_more else OK

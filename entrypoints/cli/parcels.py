@@ -29,9 +29,11 @@ def list_parcels(
     cli: Cli,
     *,
     to_pick: Annotated[bool, typer.Option("--to-pick", help="list parcels waiting to ship (the default)")] = True,
-    ready: Annotated[bool, typer.Option("--ready", help="list parcels that are ready for store pickup")] = False,
+    ready: Annotated[
+        bool, typer.Option("--ready", help="list parcels that are ready for the customer to pick up at a store")
+    ] = False,
     warehouse: Annotated[str | None, typer.Option(help="list only parcels from this warehouse")] = None,
-    limit: Annotated[int, typer.Option(help="the maximum number of parcels", min=1, max=100_000)] = 50,
+    limit: Annotated[int, typer.Option(help="maximum number of parcels to list", min=1, max=100_000)] = 50,
 ) -> None:
     """List the parcels to pick and ship, oldest first."""
     del to_pick
@@ -40,7 +42,7 @@ def list_parcels(
         rows = (_row(entry, cli.output_format == "table") for entry in entries)
         count = cli.rows(rows, COLUMNS, empty="nothing is ready for pickup" if ready else "nothing to pick")
     if count == limit:
-        cli.echo(f"showing the first {limit} parcels; --limit shows more")
+        cli.echo(f"showing the first {limit} parcels; increase --limit to show more")
 
 
 def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
@@ -158,7 +160,8 @@ def short(  # noqa: PLR0913 - one parameter per option
         bool,
         typer.Option(
             "--additional",
-            help="record a new shortage, even if the same quantities were already reported missing from this parcel",
+            help="report that more units are missing; without this option, a repeated report of the same quantities "
+            "for this parcel is ignored as a duplicate",
         ),
     ] = False,
     key: Key = "",

@@ -35,7 +35,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
         typer.Option(help="units to refund, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; repeatable"),
     ] = None,
     shipping: Annotated[
-        bool, typer.Option("--shipping", help="refund the shipping charge, alone or with --line")
+        bool, typer.Option("--shipping", help="refund the shipping charge; can be combined with --line")
     ] = False,
     amount: Annotated[
         str | None,

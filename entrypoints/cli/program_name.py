@@ -1,4 +1,4 @@
-"""Detect how the CLI was invoked, so that suggested commands can be pasted into a shell."""
+"""Detect the command that started the CLI, so that messages suggest commands that work in the user's shell."""
 
 import os
 import shlex

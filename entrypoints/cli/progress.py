@@ -1,4 +1,4 @@
-"""Progress reporting: a bar on a terminal, otherwise a line every few seconds."""
+"""Show a progress bar. If the output is not a terminal, print a progress line every few seconds instead."""
 
 import sys
 import time

@@ -38,9 +38,9 @@ def status(cli: Cli, names: Names = None) -> None:
     cli.rows(rows, COLUMNS)
     for line in lines if cli.output_format == "table" else ():
         if line.version is None:
-            cli.echo(f"{line.name} has no tables yet: run `orderwright replay {line.name}`")
+            cli.echo(f"projection {line.name} has no tables yet: run `orderwright replay {line.name}`")
         if line.name in without_projector:
-            cli.echo(f"{line.name} is not being updated: {RESTART_ADVICE}")
+            cli.echo(f"projection {line.name} is not being updated: {RESTART_ADVICE}")
         if line.build_version:
             cli.echo(
                 f"{line.name}: the rebuild for version {line.build_version} "
@@ -56,7 +56,10 @@ def wait(
     names: Names = None,
     *,
     position: Annotated[
-        int | None, typer.Option(min=0, help="event log position to wait for (default: the newest event)")
+        int | None,
+        typer.Option(
+            min=0, help="wait until the projections reach this event log position (default: the newest event)"
+        ),
     ] = None,
     timeout: Annotated[
         float, typer.Option(min=0, max=86_400, help="maximum number of seconds to wait for the projections")
@@ -114,7 +117,10 @@ def rollback(cli: Cli, name: Name) -> None:
         del fields["caught_up"]  # says whether this command had the earlier code, not whether the tables lag
     cli.object(fields)
     if result.caught_up:
-        cli.echo(f"{name} is now version {result.version}: restart any projector that runs another version")
+        cli.echo(
+            f"projection {name} is now version {result.version}: restart any projector that runs another version of "
+            "this projection"
+        )
     else:
         cli.echo(
             f"projection {name} was rolled back to event log position {result.position}. To process the newer "
@@ -131,7 +137,8 @@ def drop(
         bool,
         typer.Option(
             "--keep-live",
-            help="keep the tables that queries read; drop only the table copies kept for a rebuild or rollback",
+            help="keep the projection's live tables, which serve queries; drop only the copies that exist for a "
+            "rebuild or a rollback",
         ),
     ] = False,
 ) -> None:
@@ -176,8 +183,8 @@ def partition(
         if row["wanted"] and row["state"] == "stopped":
             cli.echo(f"{row['name']} has a stopped partition, which blocks repartitioning: {row['reason']}")
             cli.echo(
-                "fix the error, or cancel the repartitioning with: orderwright projections partition "
-                f"{row['partitions']} {row['name']}"
+                "fix the error that stopped the partition, or cancel the repartitioning with: orderwright "
+                f"projections partition {row['partitions']} {row['name']}"
             )
     return FAILED if wait_s else 0
 

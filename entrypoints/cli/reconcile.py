@@ -1,4 +1,8 @@
-"""`orderwright reconcile`: compare recorded events with the payment gateway's ledger and stock counts."""
+"""`orderwright reconcile`: check Orderwright's payment and stock records.
+
+Payments are compared with the payment gateway's ledger. Stock is compared with the orders and, optionally, with a
+physical stock count.
+"""
 
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
@@ -42,14 +46,16 @@ def reconcile(
         ),
     ] = None,
     timeout: Annotated[
-        float, typer.Option(help="seconds before a pending payment request is reported as a mismatch", min=0)
+        float,
+        typer.Option(
+            help="report a payment request as a mismatch if it has been pending for more than this many seconds", min=0
+        ),
     ] = 300,
     limit: Annotated[int, typer.Option(help="maximum number of differences to list", min=1)] = 1000,
     days: Annotated[
         int | None,
         typer.Option(
-            help="compare only payments created within this many days; applies when payments are read from "
-            "Stripe's API",
+            help="number of past days whose payments are compared; valid only when payments are read from Stripe's API",
             min=1,
             max=36_500,
         ),

@@ -20,9 +20,13 @@ if TYPE_CHECKING:
     from orderwright.domain.values import Address
 
 Refund = Annotated[bool, typer.Option("--refund", help="refund what the customer paid for the units")]
-Exchange = Annotated[bool, typer.Option("--exchange", help="send the customer replacement goods in a new, free order")]
+Exchange = Annotated[
+    bool, typer.Option("--exchange", help="send the customer replacement goods in a new order, free of charge")
+]
 NoRefund = Annotated[bool, typer.Option("--no-refund", help="give the customer neither a refund nor a replacement")]
-Fee = Annotated[str | None, typer.Option(help="fee to withhold from the refund, with its decimal places, such as 5.00")]
+Fee = Annotated[
+    str | None, typer.Option(help="fee to subtract from the refund; include the decimal places (5.00, not 5)")
+]
 Shipping = Annotated[bool, typer.Option("--shipping", help="also refund the shipping charge")]
 Skus = Annotated[
     list[str] | None,
@@ -32,7 +36,8 @@ Skus = Annotated[
     ),
 ]
 ShipTo = Annotated[
-    Path | None, typer.Option(help="JSON file with the replacement order's shipping address; - is standard input")
+    Path | None,
+    typer.Option(help="JSON file with the replacement order's shipping address; pass - to read standard input"),
 ]
 ReplacementId = Annotated[
     str,
@@ -43,8 +48,8 @@ ReplacementId = Annotated[
 Earlier = Annotated[
     EarlierRefunds | None,
     typer.Option(
-        help="what to do if the order has earlier refunds: `deduct` subtracts them from this refund (use it "
-        "if they covered the same goods); `ignore` subtracts nothing"
+        help="how to treat the order's earlier refunds: `deduct` subtracts them from what the customer gets now; "
+        "`ignore` subtracts nothing. Choose `deduct` if the earlier refunds were for the same goods"
     ),
 ]
 

@@ -30,8 +30,8 @@ def replay(
         bool,
         typer.Option(
             "--no-switch",
-            help="build new projection tables, but do not switch queries to them; afterward, run `projections diff` "
-            "and `projections switch`",
+            help="build new projection tables, but keep serving queries from the old tables; you can then compare "
+            "the tables with `projections diff` and activate the new ones with `projections switch`",
         ),
     ] = False,
     restart: Annotated[
@@ -47,7 +47,9 @@ def replay(
     interrupted replay resumes where it stopped, unless the projection's code has changed.
     """
     if verify and (no_switch or restart):
-        raise Usage("--verify cannot be combined with --no-switch or --restart, which apply only to a rebuild")
+        raise Usage(
+            "--verify cannot be combined with --no-switch or --restart, because --verify does not rebuild anything"
+        )
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         if dry_run:
@@ -105,12 +107,15 @@ def run_replay(
         elif build_only:
             cli.echo(f"next: `orderwright projections diff {name}`, then `orderwright projections switch {name}`")
         elif before.get(name) not in {None, outcome.version}:
-            cli.echo(f"{name} is now version {outcome.version}: restart any projector that runs another version")
+            cli.echo(
+                f"projection {name} is now version {outcome.version}: restart any projector that runs another "
+                "version of this projection"
+            )
         if not outcome.reason and before.get(name) == outcome.version and name in projections.configured_names():
             cli.echo(
-                f"warning: {name} is still version {outcome.version}, so a running projector cannot detect code "
-                "changes and may write wrong rows. If you changed the projection's code, increase `version`, run "
-                f"`orderwright replay {name}` again, and restart the projector"
+                f"warning: {name} is still version {outcome.version}. If you changed this projection's code, a "
+                "running projector still uses the old code and may write wrong rows. In that case, increase the "
+                f"projection's `version`, run `orderwright replay {name}` again, and restart the projector"
             )
     if not build_only:
         warn_if_unassigned(cli, runtime, [outcome.name for outcome in outcomes if not outcome.reason])

@@ -1,4 +1,4 @@
-"""`orderwright returns`: create and approve customer returns, receive the goods, and refund or exchange them."""
+"""`orderwright returns`: create and approve customer returns, receive the goods, and issue refunds or replacements."""
 
 from dataclasses import asdict
 from functools import partial
@@ -35,7 +35,7 @@ def list_returns(
     *,
     order: Annotated[str | None, typer.Option(help="list only the returns of this order")] = None,
     status: Annotated[ReturnStatus | None, typer.Option(help="list only returns with this status")] = None,
-    limit: Annotated[int, typer.Option(help="the maximum number of returns", min=1, max=100_000)] = 50,
+    limit: Annotated[int, typer.Option(help="maximum number of returns to list", min=1, max=100_000)] = 50,
 ) -> None:
     """List customer returns and claims for lost, damaged or returned parcels, most recent first."""
     with cli.runtime() as runtime:
@@ -46,7 +46,7 @@ def list_returns(
             entries = [e for e in reversed(query.of_order(parse_id(order, "--order"))) if status in {None, e.status}]
     rows = (_table_row(entry) if cli.output_format == "table" else asdict(entry) for entry in entries[:limit])
     if cli.rows(rows, COLUMNS, empty="no matching returns (or the projector has not caught up yet)") == limit:
-        cli.echo(f"showing the first {limit} returns; --limit shows more")
+        cli.echo(f"showing the first {limit} returns; increase --limit to show more")
 
 
 def _table_row(entry: "ReturnEntry") -> dict[str, Any]:
@@ -66,7 +66,9 @@ def create(  # noqa: PLR0913 - one parameter per option
         list[str] | None,
         typer.Option(help="units to return, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; repeatable"),
     ] = None,
-    everything: Annotated[bool, typer.Option("--all", help="return all units that can be returned")] = False,
+    everything: Annotated[
+        bool, typer.Option("--all", help="include all of the order's units that are eligible for return")
+    ] = False,
     reason: Annotated[ReturnReason, typer.Option(help="the customer's reason for the return")] = ReturnReason.OTHER,
     requested: Annotated[
         bool, typer.Option("--requested", help="create the return as a request that staff must approve later")
@@ -178,8 +180,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     damaged: Annotated[
         list[str] | None,
         typer.Option(
-            help="with --restock, the damaged units to write off instead of restocking, as LINE:QUANTITY, such "
-            "as 2:1 for order line 2, quantity 1"
+            help="damaged units to write off, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; use with "
+            "--restock, which puts the other units back into stock"
         ),
     ] = None,
     warehouse: Annotated[

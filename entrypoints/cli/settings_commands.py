@@ -1,4 +1,4 @@
-"""`orderwright settings`: view, change and roll back the settings that apply without a restart."""
+"""`orderwright settings`: view, change and roll back runtime settings. Changes take effect without a restart."""
 
 from functools import partial
 from itertools import takewhile
@@ -38,7 +38,7 @@ Version = Annotated[
     int,
     typer.Argument(
         metavar="VERSION",
-        help="settings version from `settings history`; version 0 means the startup settings",
+        help="settings version from `settings history`; version 0 is the configuration without any runtime changes",
         min=0,
     ),
 ]
@@ -69,7 +69,7 @@ def get(
     cli.rows(rows, LIST_COLUMNS)
     if cli.output_format == "table":
         cli.echo(
-            f"settings version {current.version}; settings listed without a version come from your local configuration"
+            f"settings version {current.version}; a row without a version shows the value from your local configuration"
         )
 
 
@@ -167,7 +167,7 @@ def diff(
         int | None,
         typer.Argument(
             metavar="[V1]",
-            help="settings version to compare from; version 0 means the startup settings",
+            help="settings version to compare from; version 0 is the configuration without any runtime changes",
             min=0,
         ),
     ] = None,
@@ -189,7 +189,7 @@ def diff(
 def watch(
     cli: Cli,
     until: Annotated[
-        int | None, typer.Option("--until", help="exit once the settings reach this version", min=1)
+        int | None, typer.Option("--until", help="stop watching when the settings reach this version number", min=1)
     ] = None,
 ) -> None:
     """Print the current settings version and each later change, until Ctrl-C."""

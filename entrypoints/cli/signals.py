@@ -1,4 +1,4 @@
-"""Graceful shutdown: the first SIGTERM or SIGINT requests a stop, and the second exits immediately."""
+"""Handle SIGTERM and SIGINT. The first signal starts a graceful shutdown. A second signal ends the process at once."""
 
 import os
 import signal

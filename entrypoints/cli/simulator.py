@@ -26,7 +26,9 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
             help="SQLite file in which the fake services record their operations (default: ledger.db in --data-dir)"
         ),
     ] = None,
-    host: Annotated[str, typer.Option(help="address to listen on; there is no authentication")] = "127.0.0.1",
+    host: Annotated[
+        str, typer.Option(help="address to listen on; the simulator does not authenticate requests")
+    ] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 0,
     port_file: Annotated[
         Path | None, typer.Option(help="file to which the server writes its port number after it starts")
@@ -36,8 +38,8 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     behaviour: Annotated[
         str,
         typer.Option(
-            help="latency and failure settings as JSON; to see all fields, request GET /control from a running "
-            "simulator"
+            help="JSON object that sets the simulated latency and failures; to see all fields, request GET /control "
+            "from a running simulator"
         ),
     ] = "{}",
     *,
@@ -81,7 +83,8 @@ def _check_host(host: str, *, exposed: bool) -> None:
 
     if not exposed and not is_local_host(host):
         raise Usage(
-            f"--host {host} lets other machines reach the simulator without authentication; pass --exposed to allow it"
+            f"--host {host} would let other machines reach the simulator without authentication; if you want that, "
+            "also pass --exposed"
         )
 
 

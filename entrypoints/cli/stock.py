@@ -56,7 +56,11 @@ def receive(  # noqa: PLR0913 - one parameter per option
         int | None, typer.Argument(parser=_received_units, metavar="QUANTITY", help="number of units received")
     ] = None,
     delivery: Annotated[
-        str, typer.Option(help="ID of the incoming stock delivery; repeating an ID does not add the same stock twice")
+        str,
+        typer.Option(
+            help="ID of the incoming stock delivery; if you repeat the command with the same ID, the stock is added "
+            "only once"
+        ),
     ],
     file: Annotated[
         Path | None,
@@ -90,8 +94,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
             f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. If "
-            "more of an order's products arrive during the delay, they can ship in the same parcel. To change the "
-            "delay, set `consolidation_window_s`"
+            "other products for the same order arrive during the delay, all of them can ship in one parcel. To "
+            "change the delay, set `consolidation_window_s`"
         )
     return OK
 
@@ -132,7 +136,11 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     sku: Sku = None,
     quantity: Annotated[
         int | None,
-        typer.Argument(parser=_units, metavar="QUANTITY", help="change in units: negative if lost, positive if found"),
+        typer.Argument(
+            parser=_units,
+            metavar="QUANTITY",
+            help="number of units to add or remove: positive for found stock, negative for lost stock",
+        ),
     ] = None,
     reason: Reason = "",
     file: Annotated[
@@ -213,8 +221,8 @@ def _warn_of_unknown_warehouses(cli: Cli, runtime: "Runtime", warehouses: Iterab
     for warehouse in dict.fromkeys(warehouses):
         if warehouse not in configured:
             cli.echo(
-                f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship"
-                " yet; add it to the configured warehouses"
+                f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship yet; add "
+                "it to the `warehouses` setting"
             )
 
 

@@ -48,15 +48,17 @@ def submit(  # noqa: PLR0913 - one argument per option
     file: Annotated[
         str,
         typer.Argument(
-            help="order file: JSON, an export from Shopify, WooCommerce or Amazon, or any CSV or XLSX file with "
-            "--mapping; - is standard input",
+            help="order file, either JSON or a shop export (Shopify, WooCommerce or Amazon). Other CSV and XLSX "
+            "files need --mapping. Pass - to read standard input",
             metavar="FILE|-",
         ),
     ],
     *,
-    rate: Annotated[float | None, typer.Option(help="maximum orders per second", min=0.01)] = None,
+    rate: Annotated[float | None, typer.Option(help="maximum number of orders to submit per second", min=0.01)] = None,
     rejects: Annotated[Path | None, typer.Option(help="file to write rejected orders to, with the reasons")] = None,
-    batch: Annotated[int, typer.Option(help="orders per database transaction", min=1, max=5000)] = 500,
+    batch: Annotated[
+        int, typer.Option(help="number of orders to store per database transaction", min=1, max=5000)
+    ] = 500,
     encoding: Encoding = None,
     shop: FromShop = None,
     mapping: MappingFile = None,
@@ -116,8 +118,8 @@ def _submit(
                 report = submit_lines(source, intake, settings, rejects=rejects, on_progress=show, stop=stop)
         if report.accepted and runtime.settings.replica_url:
             cli.echo(
-                "to make sure that a query on the read replica includes these orders, pass --min-position "
-                f"{runtime.queries.event_log.head()}"
+                "the read replica may not have these orders yet; to make a later query wait for them, run the query "
+                f"with --min-position {runtime.queries.event_log.head()}"
             )
     return report
 
@@ -158,7 +160,7 @@ def _open_source(name: str) -> "Iterator[FileIO]":
     from orderwright.application.intake.input_files import UnreadableSourceError, open_source
 
     if name == "-" and fcntl.fcntl(0, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:  # see `entrypoints.cli`
-        raise Usage("standard input is closed; specify a file")
+        raise Usage("standard input is closed; specify a file to read the orders from")
     try:
         source = open_source(name)
     except UnreadableSourceError as error:

@@ -45,7 +45,7 @@ def print_preview(cli: Cli, preview: "Preview", rejects: Path | None) -> None:
         cli.object({**counts, "totals": ", ".join(_money(total, code) for code, total in preview.totals.items())})
     else:
         cli.object({**counts, "totals": preview.totals, "first_orders": preview.first_orders})
-    cli.echo("dry run: nothing was stored, and the orders were not compared with earlier submissions")
+    cli.echo("dry run: nothing was stored, and Orderwright did not check whether these orders were already submitted")
 
 
 def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> None:
@@ -72,7 +72,10 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
 
 def _print_stop_reason(cli: Cli, report: "SubmitReport") -> None:
     if report.unknown:
-        cli.echo(f"{report.unknown} orders were sent but not confirmed; submit the file again (duplicates are skipped)")
+        cli.echo(
+            f"{report.unknown} orders were sent but not confirmed, so they may not have been stored; submit the file "
+            "again (duplicates are skipped)"
+        )
     if report.stopped:
         cli.echo(f"stopped: {report.stopped}")
     if report.interrupted:

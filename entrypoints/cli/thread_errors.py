@@ -1,7 +1,7 @@
 """Exit the process when a thread raises an unhandled exception, so that a broken process does not look healthy.
 
-The process deliberately exits without cleanup. Its work is recovered as after any crash, and a process supervisor such
-as systemd sees a failure exit code.
+The process deliberately skips cleanup, because the normal crash recovery resumes any unfinished work. The nonzero exit
+code tells a supervisor such as systemd that the process failed.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Parse command-line options that take a date or time, in the shop's time zone."""
+"""Parse command-line options that take a date or time. The default time zone is the shop's time zone."""
 
 from datetime import datetime
 from typing import Annotated
@@ -15,7 +15,8 @@ AsOfOption = Annotated[
     typer.Option(
         "--as-of",
         metavar="TIME|POSITION",
-        help="show the past state at this event log position or time; a date means the end of that day",
+        help="show the data as it was at this time or at this event log position; a date without a time means the "
+        "end of that day",
     ),
 ]
 

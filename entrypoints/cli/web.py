@@ -30,7 +30,12 @@ def web(
     components: Annotated[
         str, typer.Option("--serve", help="what to serve, comma-separated: webhooks, dashboard, api, metrics")
     ] = "webhooks",
-    host: Annotated[str, typer.Option(help="address to listen on; use a reverse proxy for TLS")] = "127.0.0.1",
+    host: Annotated[
+        str,
+        typer.Option(
+            help="address to listen on; the server uses plain HTTP, so put a reverse proxy in front of it for HTTPS"
+        ),
+    ] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 8080,
     port_file: Annotated[
         Path | None, typer.Option(help="file to which the server writes its port number after it starts")

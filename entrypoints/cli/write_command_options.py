@@ -42,7 +42,8 @@ def parse_lines(options: list[str] | None, flag: str = "--line") -> list[tuple[i
         number, _, quantity = text.partition(":")
         if not (number.isdecimal() and quantity.isdecimal() and int(number) and int(quantity)):
             raise Usage(
-                f"{flag} {text}: expected LINE:QUANTITY, such as 2:1 (line 2, quantity 1); order lines count from 1"
+                f"{flag} {text}: expected LINE:QUANTITY, such as 2:1 (line 2, quantity 1); order line numbers start "
+                "at 1"
             )
         lines.append((int(number), int(quantity)))
     return lines or None

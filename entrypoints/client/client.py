@@ -1,4 +1,4 @@
-"""Submit, read and change orders from a Python program, through PostgreSQL or the HTTP API."""
+"""The Python client, which submits, reads and changes orders. It connects either to PostgreSQL or to the HTTP API."""
 
 import os
 import time
@@ -191,7 +191,9 @@ class Client:
             One page of orders.
         """
         if customer_id is None:
-            raise CommandRefused("must not be None; omit it to list the orders of all customers", field="customer_id")
+            raise CommandRefused(
+                "must not be None; omit this argument to list the orders of all customers", field="customer_id"
+            )
         return self._call(
             orders.list_orders,
             customer_id=None if cast("object", customer_id) is ... else customer_id,
@@ -385,7 +387,7 @@ class Client:
         """
         for name, value in arguments.items():
             if value is None and name != "cursor":
-                raise CommandRefused("must not be None; omit it to use the default", field=name)
+                raise CommandRefused("must not be None; omit this argument to use the default", field=name)
         return self._send(operation, arguments, key, self._timeout)
 
     def close(self) -> None:

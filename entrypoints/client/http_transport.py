@@ -72,8 +72,9 @@ class HttpTransport:
         except HTTPError as error:
             if error.args and isinstance(error.args[0], SSLCertVerificationError):
                 raise Misconfigured(
-                    f"cannot verify the TLS certificate of {self._pool.host} ({error.args[0].verify_message}); "
-                    "check the URL, or set SSL_CERT_FILE for a private certificate authority"
+                    f"cannot verify the TLS certificate of {self._pool.host} ({error.args[0].verify_message}); check "
+                    "the URL, or, if you use a private certificate authority (CA), set SSL_CERT_FILE to the path of "
+                    "the CA certificate"
                 ) from error
             raise OutcomeUnknown(
                 f"{operation.name} got no response ({type(error).__name__}) and may still take effect; "

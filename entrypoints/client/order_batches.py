@@ -1,4 +1,4 @@
-"""Encode orders and group them into batches that fit in one API request."""
+"""Serialize orders and group them into batches. Each batch is small enough for one API request."""
 
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -1,9 +1,9 @@
-"""Run order and stock commands from a Python program.
+"""`OrderDesk` lets a Python program change orders and stock, for example to issue a refund.
 
     with OrderDesk.connect() as desk:
         desk.refund("SHOP-1", amount=500, reason="goodwill", key="ticket-17")
 
-Every command accepts an idempotency `key`, which makes it safe to retry after an error.
+Every command accepts an idempotency `key`. After an error, you can safely retry the command with the same key.
 """
 
 from types import TracebackType

@@ -3,8 +3,8 @@
     with OrderProducer.connect() as producer:
         order_id = producer.submit({...})
 
-Orders are validated locally with the server's rules, so an invalid order needs no round trip. Resubmitting the same
-order is safe after any error.
+The producer applies the server's validation rules before it sends an order, so it rejects an invalid order without
+contacting the server. After any error, you can submit the same order again without creating a duplicate.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Decide from the URL and the settings whether the Python client uses the HTTP API or connects to PostgreSQL."""
+"""Choose the Python client's transport (the HTTP API or PostgreSQL), based on the connection URL and the settings."""
 
 import logging
 from typing import TYPE_CHECKING

@@ -1,7 +1,7 @@
-"""Reset and lock the data directories of `orderwright demo` and `orderwright dev`.
+"""Lock the data directory of `orderwright demo` or `orderwright dev`, and delete the files of the previous demo.
 
-A marker file identifies a demo directory. A reset removes only files that the demo generates, and never touches a
-non-empty directory without the marker.
+The demo creates a marker file in its directory, and deletes only the files that a demo generates. If a directory
+contains files but no marker file, the demo refuses to use that directory.
 """
 
 import fcntl
@@ -86,7 +86,8 @@ def _require_demo_directory(directory: Path) -> None:
         raise Misconfigured(f"{directory} is not a directory: choose another --data-dir")
     if directory.exists() and not (directory / MARKER_FILE).exists() and any(directory.iterdir()):
         raise Misconfigured(
-            f"{directory} contains non-demo files, which the demo would delete: choose another --data-dir"
+            f"{directory} contains non-demo files, and running the demo there could delete them: choose another "
+            "--data-dir"
         )
 
 

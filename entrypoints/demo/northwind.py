@@ -1,7 +1,8 @@
-"""Convert the Northwind sample database (1996 to 1998) to order submissions for the demo.
+"""Convert the orders in the Northwind sample database (dated 1996 to 1998) to order submissions for the demo.
 
-The source has decimal prices, fractional discounts and no currency. Amounts are converted to US cents, with each line
-rounded half up after its discount. See `data/northwind/NOTICE.md` for the license.
+Northwind stores prices as decimals without a currency, and discounts as fractions. This module treats the prices as US
+dollars. It applies each order line's discount, then rounds the line total half up to whole cents. See
+`data/northwind/NOTICE.md` for the license of the data.
 """
 
 from collections import Counter

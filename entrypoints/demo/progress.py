@@ -1,4 +1,4 @@
-"""Display demo progress: a live chart on a terminal, otherwise a line every few seconds."""
+"""Show the demo's progress as a live chart. If the output is not a terminal, print a line every few seconds instead."""
 
 import sys
 import time

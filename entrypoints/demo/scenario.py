@@ -1,6 +1,7 @@
-"""The demo's script: which stock arrives, how the fake services behave, and what the simulated users do.
+"""The demo scenario: which stock arrives, how the fake services behave, and what the simulated users do.
 
-Each simulated action depends only on an order's ID or index, so repeated demos differ only in timing.
+An order's ID or its position in the order list determines what the simulated users do with that order. Every demo run
+therefore performs the same actions, although their timing varies.
 """
 
 import json

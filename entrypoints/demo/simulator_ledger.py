@@ -1,4 +1,4 @@
-"""Fetch the totals that the fake external services recorded, so that the demo can compare them with its own."""
+"""Fetch the totals that the fake external services recorded. The demo compares them with Orderwright's totals."""
 
 import json
 from typing import Any

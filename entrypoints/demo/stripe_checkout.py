@@ -1,4 +1,4 @@
-"""A simulated shop checkout for the demo, which saves customers' cards in an in-process fake of Stripe."""
+"""Simulate a shop's checkout for the demo. The checkout saves customers' payment cards in an in-process Stripe fake."""
 
 import json
 from collections import Counter

@@ -1,4 +1,7 @@
-"""A test helper that runs the order pipeline with fake services. The `orderwright_pipeline` fixture returns it."""
+"""A test helper that runs the order pipeline with fake services.
+
+Tests get an instance of the helper from the `orderwright_pipeline` fixture.
+"""
 
 from time import monotonic
 from typing import TYPE_CHECKING

@@ -1,4 +1,4 @@
-"""Limit the request rate of each API token within one process."""
+"""Limit the request rate of each API token. Each server process counts requests separately."""
 
 from collections.abc import Callable
 from threading import Lock

@@ -1,11 +1,15 @@
 """Authenticate dashboard requests.
 
-Three methods are tried in order: the username header set by a trusted reverse proxy, a session cookie, and the access
-key that the server prints at startup. The key works only from localhost and only until the first user account is
-created.
+The server uses the first of these credentials that a request has:
 
-Requests from localhost must authenticate too, because they may come from a reverse proxy or be triggered by a malicious
-website in a local browser.
+1. A username header set by a trusted reverse proxy.
+2. A valid session cookie.
+3. The access key that the server prints at startup.
+
+The access key works only from localhost. It stops working when the first user account is created.
+
+The server also requires credentials from localhost. A local reverse proxy may be forwarding a remote request, or a
+malicious website may be sending the request through the user's browser.
 """
 
 import hashlib

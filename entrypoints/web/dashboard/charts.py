@@ -1,4 +1,4 @@
-"""Per-minute bar charts, rendered on the server as SVG so that they need no JavaScript."""
+"""Bar charts with one bar per minute. The server renders them as SVG, so they need no JavaScript."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,10 +1,11 @@
-"""Show the exact effect of an irreversible action, and apply it only after the operator confirms that effect.
+"""Preview an irreversible dashboard action, and apply the action after the operator confirms the preview.
 
-The server keeps no state between the two requests. The form's `confirmed` field selects what happens:
+The browser submits the form twice, and the server stores nothing in between:
 
-- An empty string: show a preview page.
-- A hash of the previewed changes: apply the changes.
-- No such field: apply the changes without a preview, for backward compatibility.
+1. In the first request, the `confirmed` field is empty. The server returns the preview page.
+2. In the second request, `confirmed` is a hash of the previewed changes. The server applies those changes.
+
+For backward compatibility, the server applies the action immediately if the form has no `confirmed` field.
 """
 
 import re

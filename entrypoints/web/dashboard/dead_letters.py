@@ -117,7 +117,7 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
     if not happened:
         if (reference or captured) and "confirmed" in form:
             raise CommandRefused(
-                'you selected "The operation had no effect", so leave the reference empty and do not mark the '
+                'you selected "The operation had no effect", so leave the reference field empty and do not mark the '
                 "payment as captured",
                 field="reference",
             )

@@ -1,4 +1,4 @@
-"""The text and badge colors that the dashboard shows for statuses, events, form fields and navigation links."""
+"""The dashboard's labels for statuses, events, form fields and navigation links, and the colors of its badges."""
 
 import re
 from collections.abc import Mapping

@@ -1,8 +1,8 @@
-"""Retry, discard or restore all dead letters that match a filter, one batch per request.
+"""Retry, discard or restore all dead letters that match a filter, one batch per HTTP request.
 
-Each response contains the form for the next batch. The form carries the progress, so the server keeps no state and the
-operator can stop at any time. The first batches are small so that problems show early. Dead letters created after the
-operator started the action are skipped.
+Each response contains an HTML form that requests the next batch. The form's fields store the progress, so the server
+keeps no state. The operator can stop after any batch. The first batches are small, so that the operator notices
+failures before many dead letters are affected. The bulk action includes only dead letters that existed when it started.
 """
 
 from datetime import datetime
@@ -28,8 +28,8 @@ def process_batch(context: RequestContext) -> Page:
     criteria = parse_filter(text, now=until, zone=context.services.runtime.settings.zone)
     if operation not in bulk_operations(criteria):
         raise CommandRefused(
-            f"cannot {operation} dead letters in this state: only open dead letters can be retried or "
-            "discarded, and only discarded dead letters can be restored"
+            f"cannot {operation} dead letters in this state: to be retried or discarded, a dead letter must be open; "
+            "to be restored, it must have been discarded"
         )
     matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
     total = _number(context.request, "total")

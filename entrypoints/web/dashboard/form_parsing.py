@@ -30,7 +30,7 @@ def note(request: Request) -> str:
 def required_reason(request: Request) -> str:
     """Parse the required reason."""
     if not (reason := parse_note(request.form.get("note", "").strip(), "reason")):
-        raise CommandRefused("a reason is required; it is stored with the change", field="reason")
+        raise CommandRefused("a reason is required; explain why you are making this change", field="reason")
     return reason
 
 
@@ -43,7 +43,7 @@ def number(request: Request, name: str, *, maximum: int) -> int:
     """Parse a whole number. An empty field is 0."""
     text = request.form.get(name, "").strip() or "0"
     if not _UNITS.fullmatch(text) or int(text) > maximum:
-        raise CommandRefused(f"must be a whole number up to {maximum}, without separators", field=name)
+        raise CommandRefused(f"must be a whole number up to {maximum}, without thousands separators", field=name)
     return int(text)
 
 
@@ -85,7 +85,7 @@ def _lines(request: Request, prefix: str) -> Iterator[tuple[int, int]]:
     for name, text in request.form.items():
         if (line := re.fullmatch(prefix + "-([0-9]{1,6})", name)) and (text := text.strip()):
             if not _UNITS.fullmatch(text):
-                raise CommandRefused("must be a whole number of units, without separators", field=name)
+                raise CommandRefused("must be a whole number of units, without thousands separators", field=name)
             if int(text):
                 yield int(line[1]), int(text)
 
