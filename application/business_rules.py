@@ -1,7 +1,7 @@
-"""Run the user-defined functions that decide whether to hold an order and which warehouses may ship it.
+"""Run the user-defined functions that put an order on hold or choose the warehouses that may ship the order.
 
 If such a function fails or returns an invalid result, the job goes to the dead-letter queue and the order waits for an
-operator. Ignoring the failure could ship an order that should have been stopped.
+operator. If the worker ignored the failure, the shop could ship an order that the function was meant to stop.
 """
 
 from collections.abc import Callable, Sequence

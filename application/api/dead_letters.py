@@ -72,8 +72,8 @@ def resolve_dead_letter(
     """
     if not happened and (reference or captured):
         raise CommandRefused(
-            "`reference` and `captured` apply only if the external service performed the operation; omit them, or "
-            "set `happened` to true",
+            "`reference` and `captured` apply only if the external service performed the operation, but "
+            "`happened` is false; omit both arguments, or set `happened` to true",
             field="happened",
         )
     manager, operator = context.backend.dead_letters(), Operator(by=context.actor, reason=reason)

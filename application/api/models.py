@@ -1,6 +1,6 @@
 """The response models of the Python client and the HTTP API, such as orders, parcels and stock levels.
 
-IDs appear exactly as they were submitted. Amounts are in minor currency units, such as cents.
+Responses contain each ID exactly as the caller submitted it. Amounts are in minor currency units, such as cents.
 """
 
 from dataclasses import dataclass, field

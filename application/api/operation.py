@@ -1,4 +1,4 @@
-"""The definition of an API operation, and the encoding and validation of its arguments."""
+"""Define the type that describes an API operation. Encode and validate the arguments of an operation."""
 
 import inspect
 import re

@@ -1,6 +1,7 @@
 """API operations that return several shipping labels or packing slips as one printable file.
 
-They use GET, because the API stores POST responses for idempotent retries, and these files contain addresses.
+These files contain customers' addresses, so the API must not keep copies of them. The API stores POST responses to
+support idempotent retries. These operations therefore use GET.
 """
 
 from orderwright.application.api.context import Context

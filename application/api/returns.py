@@ -1,4 +1,4 @@
-"""API operations that read returns."""
+"""API operations that get and list customers' product returns."""
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator

@@ -1,10 +1,13 @@
-"""Track recent calls to an external service in a sliding window, to decide when to open its circuit breaker.
+"""Track recent calls to an external service, to decide when to open the service's circuit breaker.
 
-The window is bounded by call count and age. Either of two rules trips the circuit breaker:
+A sliding window holds a limited number of calls and drops calls that are too old. The breaker opens if either rule
+applies:
 
-- High traffic: the window holds enough calls, and too many of them failed or were slow.
-- Low traffic: no call has succeeded for a while, and the last few failures involve at least two orders. This lets a
-  shop with two orders an hour detect an outage, while a single order that always fails cannot block the others.
+- High traffic: the window holds a minimum number of calls, and too many of those calls failed or were slow.
+- Low traffic: no call has succeeded for a set time, and the latest failures involve at least two customer orders.
+
+The low-traffic rule detects an outage even in a shop that gets only a few orders per hour. The rule requires two orders
+so that one faulty order cannot open the breaker and block all other orders.
 
 Times are seconds on a monotonic clock.
 """

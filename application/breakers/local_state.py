@@ -1,7 +1,10 @@
 """One process's in-memory state for a circuit breaker.
 
-The state consists of a copy of the breaker's database row, the results of recent calls to the external service, and the
-calls that the breaker has approved but the process has not made yet.
+The state has three parts:
+
+- A copy of the breaker's database row.
+- The results of recent calls to the external service.
+- Pending calls: the breaker has allowed these calls, but the process has not made them yet.
 """
 
 import threading

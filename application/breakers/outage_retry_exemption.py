@@ -1,8 +1,10 @@
-"""Keep an outage of an external service from counting toward the retry limits and retry deadlines of jobs.
+"""Prevent jobs from running out of retries because an external service is down.
 
-A worker that detects an outage subtracts the attempts that failed during it from each job's attempt count. It repeats
-this shortly afterwards, to include failures that were still being recorded. If the database is unavailable, the worker
-tries again later.
+A job has a limited number of attempts and a retry deadline. An outage does not count toward either limit.
+
+When a worker detects an outage, some attempts have already failed because of that outage. The worker subtracts those
+attempts from each job's attempt count. Other workers may still be recording failures, so the worker corrects the counts
+again shortly afterwards. If the database is unavailable, the worker postpones the correction.
 """
 
 import threading

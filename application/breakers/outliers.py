@@ -1,11 +1,11 @@
 """Outlier detection: distinguish failures caused by one order from a service outage.
 
 During an outage, calls to an external service fail for every order. An outlier is an order whose calls keep failing
-while calls for other orders succeed. Its failures count toward its own retry limit, and the circuit breaker ignores
-them.
+while calls for other orders succeed. The circuit breaker ignores an outlier's failures. Those failures still count
+toward the retry limit of the outlier's job.
 
-Without this rule, two such orders would look like an outage in a low-traffic shop. They would keep opening the circuit
-breaker and be retried forever, because retries during an outage are unlimited.
+Without outlier detection, two failing orders could look like an outage in a low-traffic shop and keep opening the
+breaker. Retries are unlimited during an outage, so workers would retry those two orders forever.
 """
 
 from collections.abc import Iterable

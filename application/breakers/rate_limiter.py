@@ -1,7 +1,7 @@
-"""Rate limiter that caps how many jobs per second all workers together start for an external service.
+"""Limit the rate of jobs that call an external service. All workers share one limit per service.
 
-A worker takes one token from a shared token bucket before it starts a rate-limited job. Jobs that exceed the limit
-wait in the job queue, and the oldest job starts first when a token becomes available.
+A worker takes one token from a shared token bucket before it starts a rate-limited job. Jobs that exceed the limit wait
+in the job queue, and the oldest job starts first when a token becomes available.
 """
 
 from collections.abc import Mapping

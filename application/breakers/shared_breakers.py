@@ -1,10 +1,10 @@
 """Circuit breakers that all worker processes share through the database.
 
-Each breaker is one database row, which workers cache and update with optimistic locking. While a breaker is closed, a
-worker checks only its cached copy before calling the external service.
+Each breaker is one database row. Workers cache the row and use optimistic locking to update it. While a breaker is
+closed (calls are allowed), a worker checks its cached copy before each call and does not query the database.
 
-If the database is unavailable, each worker updates its cached copy instead. When the database is back, the worker
-reloads the rows and saves any breaker that it opened in the meantime.
+If the database is unavailable, each worker records state changes only in its cache. When the database is available
+again, the worker reloads the rows. If the worker opened a breaker in the meantime, the worker then saves that change.
 """
 
 import threading

@@ -1,4 +1,4 @@
-"""The command that flags an order for review because it changed in the online shop after it was imported."""
+"""The command that flags an imported order for review when the order has since changed in the online shop."""
 
 from dataclasses import dataclass
 

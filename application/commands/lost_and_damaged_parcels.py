@@ -126,8 +126,8 @@ class ResolveParcel(SettlingCommand):
         if problem := self.problem or view.fulfillments[self._parcel(view)].undelivered:
             return ParcelProblem(problem)
         raise CommandRefused(
-            "specify what happened to this parcel, because the carrier reported no problem with it; choose "
-            f"one of {', '.join(ParcelProblem)}",
+            f"specify what happened to this parcel: choose one of {', '.join(ParcelProblem)}. This value is "
+            "required because the carrier has not reported a problem",
             field="problem",
         )
 
@@ -166,8 +166,9 @@ class ResolveCancelledReplacement(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if not (owed := eligibility.cancelled_replacement_units(view)):
             raise CommandRefused(
-                f"order {self.order_id} has nothing to refund or replace: this action applies only to cancelled "
-                "replacement orders. Check the order ID, or wait until the order's cancellation is complete"
+                f"order {self.order_id} has nothing to refund or replace. This action applies only to a "
+                "replacement order (an exchange or reshipment) that was cancelled. Check the order ID. If the "
+                "cancellation is still in progress, try again later"
             )
         claim = returns.ClaimOpened(
             number=self._number(view),

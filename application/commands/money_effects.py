@@ -1,4 +1,4 @@
-"""Calculate the charges and refunds that result from shipping a parcel, cancelling goods or releasing a hold."""
+"""Calculate the charges and refunds that result when a parcel ships, goods are cancelled or an order hold ends."""
 
 from collections import Counter
 

@@ -1,4 +1,4 @@
-"""Commands that cancel an order, put it on hold, release the hold or change the shipping address."""
+"""Commands that cancel an order, put an order on hold, release a hold or change an order's shipping address."""
 
 from collections import Counter
 from dataclasses import dataclass, field, replace

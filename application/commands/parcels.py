@@ -1,4 +1,4 @@
-"""Commands that report what happened to a parcel."""
+"""Commands that update a parcel's details or record its status, such as shipped, delivered or lost."""
 
 import re
 from collections.abc import Sequence
@@ -125,7 +125,10 @@ class _PickupReport(_WarehouseReport):
         number = self._number(view)
         parcel = picking.require_parcel(view, number)
         if not parcel.is_pickup():
-            raise CommandRefused(f"parcel {number} is not for store pickup; mark it as shipped instead")
+            raise CommandRefused(
+                f"parcel {number} is not for store pickup, so pickup actions do not apply; when the parcel leaves "
+                "the warehouse, mark it as shipped instead"
+            )
         if not parcel.handed_over and (view.order.holds or view.order.cancelling or not parcel.picking):
             raise CommandRefused(
                 f"parcel {number} must not be given to the customer, because the order is on hold, cancelled or "

@@ -1,4 +1,4 @@
-"""Commands that refund or collect money, or record what the payment gateway reports."""
+"""Commands that refund a customer, collect a payment or record a payment update from the payment gateway."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

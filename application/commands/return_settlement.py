@@ -141,7 +141,9 @@ class SettlingCommand(OrderCommand):
         require_address(view, context)
         if self.address and placed.service is Service.PICK_UP:
             raise CommandRefused(
-                "this is a store pickup order, so its replacement cannot be shipped; omit the address", field="address"
+                "this is a store pickup order, so the customer must also collect the replacement at the store; "
+                "omit the address",
+                field="address",
             )
         return Replacement(
             view=context.linked.get(self._replacement_id(view, number), view),
@@ -155,7 +157,8 @@ def require_address(view: OrderView, context: CommandContext, *, for_label: bool
     """Refuse to ship to or from a customer whose personal data was erased."""
     if for_label and require_placed(view).country == NO_ADDRESS.country:
         raise CommandRefused(
-            "this store pickup order has no address for a return label; the customer must bring the goods back",
+            "this store pickup order has no address for a return label; the customer must bring the goods "
+            "back to the store",
             field="label",
         )
     if context.key_store and context.key_store.decrypt_person(require_placed(view).person) is None:

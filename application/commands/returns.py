@@ -1,4 +1,7 @@
-"""Commands that create, approve, reject or cancel a return, receive its goods, and refund or exchange them."""
+"""Commands for product returns.
+
+Some commands create, approve, reject or cancel a return. Others receive, refund or exchange the returned goods.
+"""
 
 from collections import Counter
 from dataclasses import dataclass
@@ -277,7 +280,11 @@ class ReceiveReturn(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         restocked, written_off = self._split(view)
         if excess := by_line(as_units(self.damaged)) - by_line(written_off):
-            raise CommandRefused(f"line {min(excess)} has more damaged units than units received", field="damaged")
+            raise CommandRefused(
+                f"order line {min(excess)} has more damaged units than units received; include the damaged units "
+                "in the received quantity",
+                field="damaged",
+            )
         receipt = returns.Receive(
             number=self.number,
             restocked=restocked,

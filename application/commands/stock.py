@@ -1,4 +1,4 @@
-"""Commands that receive or correct stock."""
+"""Commands that record incoming stock or correct stock levels."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -39,7 +39,9 @@ class ReceiveDelivery(StockBatchCommand):
         if not rows:
             raise CommandRefused("the stock delivery has no units; list at least one SKU with a quantity")
         if len(rows) > MAX_DELIVERY_ITEMS:
-            raise CommandRefused(f"the delivery has more than {MAX_DELIVERY_ITEMS:,} rows; split it into smaller ones")
+            raise CommandRefused(
+                f"the delivery has more than {MAX_DELIVERY_ITEMS:,} rows; split it into smaller deliveries"
+            )
         totals = Counter[tuple[str, str]]()
         for number, row in enumerate(rows, 1):
             match row:

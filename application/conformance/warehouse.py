@@ -1,4 +1,7 @@
-"""Check that a warehouse integration accepts, tracks and cancels requests to pick parcels correctly."""
+"""Check that a warehouse integration correctly accepts, tracks and cancels pick requests.
+
+A pick request asks the warehouse to prepare a parcel for shipping.
+"""
 
 from datetime import UTC, datetime, timedelta
 

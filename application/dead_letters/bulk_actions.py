@@ -1,8 +1,10 @@
 """Apply one action, such as a retry, to all dead letters (failed jobs and rejected messages) that match a filter.
 
 The action runs in rate-limited batches. Processed dead letters no longer match the filter, so an operator can resume an
-interrupted command by running it again. The command skips failures that occur after it starts; otherwise a job that
-keeps failing would prevent the command from ending.
+interrupted command by running it again.
+
+The command processes only jobs and messages that failed before the command started. Otherwise, a retried job could fail
+again, match the filter again and keep the command running forever.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,8 +1,10 @@
 """Preview the retry of a dead letter (a failed job or rejected message) without changing anything.
 
-For a job, the retry is applied to an in-memory copy of the order. The preview shows the request that the worker would
-send, its idempotency key, and whether the worker would first look up the result of the previous attempt. For a message,
-the preview shows whether it would now pass validation.
+For a failed job, this module simulates the retry on an in-memory copy of the order. The preview shows the request and
+the idempotency key that the worker would send to the external service. The preview also says whether the worker would
+first ask the service for the result of the previous attempt.
+
+For a rejected message, the preview says whether the message would now pass validation.
 """
 
 from dataclasses import dataclass

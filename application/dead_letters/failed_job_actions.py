@@ -1,6 +1,7 @@
-"""Build the events and job queue updates for retrying, discarding, restoring or manually resolving a failed job.
+"""Compute the changes needed to retry, discard, restore or manually resolve a failed job.
 
-The functions in this module only compute the changes. The caller stores them in one transaction.
+The changes consist of new events and updates to the job queue. This module writes nothing. The caller stores the
+changes in one transaction.
 """
 
 from collections.abc import Sequence

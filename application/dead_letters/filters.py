@@ -2,12 +2,12 @@
 
     step=capture,void reason~timeout since=2h order=A-1 state=open group=1f2e3d4c
 
-Terms are separated by spaces and must all match. A comma separates alternatives. `=` and `!=` compare exactly; `~` and
-`!~` match a substring, ignoring case. `since` and `until` take an age (`90s`, `30m`, `2h`, `7d`) or a time
-(`2026-11-23T12:00`, in the shop's time zone by default).
+Terms are separated by spaces and must all match. A comma separates alternative values within a term. `=` matches an
+exact value. `~` matches a substring and ignores case. `!=` and `!~` negate the match. `since` and `until` take an age
+(`90s`, `30m`, `2h`, `7d`) or a time (`2026-11-23T12:00`, in the shop's time zone by default).
 
 Quote a value that contains spaces: reason~"not found". In an order ID, a space can be written as %20 and a comma as
-%2C. `state=any` selects all states; without a `state` term, each command uses its own default state.
+%2C. `state=any` selects all states. If the filter has no `state` term, the default state depends on the command.
 """
 
 import re

@@ -1,11 +1,12 @@
 """Let operators inspect, retry, edit, discard and resolve dead letters (failed jobs and rejected messages).
 
 Each action is one transaction that updates the dead letter, records an event and reschedules the job if needed. The
-manager locks the order and the dead letter before writing, and reports if another operator has changed the dead letter
-first.
+manager locks the order and the dead letter before writing. If another operator has already changed the dead letter, the
+manager reports the conflict.
 
-To retry a message, the manager validates and republishes it before the commit. After a crash in between, the dead
-letter stays open and can be retried safely, because consumers tolerate duplicate messages.
+To retry a message, the manager validates the message, republishes it and then commits the transaction. If the process
+crashes after publishing but before committing, the dead letter stays open. A second retry then publishes a duplicate
+message, which consumers handle safely.
 """
 
 import hashlib

@@ -1,8 +1,11 @@
 """Work out what to store and publish when an operator retries, edits, discards or restores a rejected message.
 
-Each action is recorded as an event. A retry republishes the message to the queue that it came from. The retry is
-refused if the stored message body is truncated. It is also refused if the pipeline does not know that queue, because
-the queue name comes from a header that any sender can set.
+Each action produces an event. A retry also republishes the message to its original queue. This module refuses a retry
+in these cases:
+
+- The stored message body is truncated or erased.
+- The original queue is not an Orderwright queue. The queue name comes from a message header, so without this check a
+  sender could make Orderwright publish to any queue.
 """
 
 import ast
@@ -55,8 +58,9 @@ class MessageRetrier:
         if record.body is None or not record.has_full_body:
             stored = len(record.body or b"")
             raise CommandRefused(
-                f"cannot retry the message, because only {stored} of {record.size} message bytes were "
-                "kept: resubmit the original message and discard this dead letter"
+                f"cannot retry the message, because the stored copy is truncated: only {stored} of {record.size} "
+                "message bytes were kept. Send the complete message again from its source, then discard this dead "
+                "letter"
             )
         is_webhook = record.origin == WEBHOOK_QUEUE and record.message_id.isdecimal()
         if record.origin not in self.queues and not is_webhook:
@@ -78,8 +82,8 @@ class MessageRetrier:
         if record.origin == WEBHOOK_QUEUE:
             if record.original_of is not None:
                 raise CommandRefused(
-                    "an outgoing webhook cannot be edited; fix the endpoint that receives it, then retry the dead "
-                    "letter"
+                    "an outgoing webhook cannot be edited; fix the receiving endpoint, then retry the dead letter "
+                    "without changes"
                 )
             return f"would send webhook delivery {record.message_id} again"
         return self.validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))

@@ -1,4 +1,4 @@
-"""Build the history of a dead letter (a failed job or rejected message) and instructions for resolving it."""
+"""Describe what happened to a dead letter (a failed job or rejected message) and how an operator can resolve it."""
 
 from orderwright.application.dead_letters.action_types import DecisionContext
 from orderwright.application.ports.dead_letters import DeadLetterRecord

@@ -1,4 +1,8 @@
-"""Health checks for the optional etcd cluster: members, quorum, alarms and data loss after a wipe or restore."""
+"""Health checks for the optional etcd cluster.
+
+The checks examine the cluster's members, quorum and alarms. They also detect whether etcd lost data because it was
+wiped or restored from a backup.
+"""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -84,7 +88,10 @@ def _alarms(cluster: ClusterStatus) -> Iterator[Finding]:
         why = "cannot read the etcd cluster's alarms"
         yield Finding(check="etcd alarms", state="warn", why=why, fix="run `etcdctl alarm list` as the etcd root user")
     elif cluster.alarms:
-        why = f"the cluster has raised {', '.join(cluster.alarms)}: it rejects writes and new leases"
+        why = (
+            "the etcd cluster rejects writes and new leases because these alarms are active: "
+            f"{', '.join(cluster.alarms)}"
+        )
         yield Finding(
             check="etcd alarms",
             state="fail",
@@ -112,8 +119,8 @@ def check_epochs(status: EpochStatus) -> Finding:
     return Finding(
         check="etcd epochs",
         state="ok",
-        why=f"etcd has not been rolled back: its lease counter (epoch) is at least {status.fenced}, the highest "
-        "value recorded in PostgreSQL",
+        why="etcd has not been rolled back to older data: etcd's lease counter (epoch) is not lower than the "
+        f"highest epoch recorded in PostgreSQL ({status.fenced})",
     )
 
 

@@ -93,13 +93,15 @@ def _stock(store: EventReader, on_progress: Progress) -> Finding:
     differences = reconcile_stock(store, on_progress=on_progress)
     if first := next(differences, None):
         why = (
-            f"stock records and orders have {1 + sum(1 for _ in differences)} differences, the first: "
-            f"{first.kind} {first.subject}"
+            f"the stock records do not match the orders ({1 + sum(1 for _ in differences)} differences); the "
+            f"first difference is {first.kind} {first.subject}"
         )
         return Finding(
             check="stock", state="fail", why=why, fix="list the differences with `orderwright reconcile`", promise="P11"
         )
-    return Finding(check="stock", state="ok", why="all stock allocations match their parcels", promise="P11")
+    return Finding(
+        check="stock", state="ok", why="the stock allocated to each parcel matches the parcel's contents", promise="P11"
+    )
 
 
 def _read_models(differences: Sequence[Difference]) -> Finding:

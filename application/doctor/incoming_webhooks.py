@@ -1,4 +1,4 @@
-"""Health checks for incoming webhooks: unprocessed or failed events."""
+"""Health checks that report incoming webhooks whose processing is pending or has failed."""
 
 from collections.abc import Iterator
 from typing import Protocol
@@ -37,7 +37,10 @@ def examine(inbox: InboxStatus) -> Iterator[Finding]:
     elif stats.abandoned:
         why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
         yield Finding(
-            check="hints", state="warn", why=why, fix="review the failed webhooks at the service that sent them"
+            check="hints",
+            state="warn",
+            why=why,
+            fix="review the failed webhooks in the dashboard or logs of the service that sent them",
         )
     else:
         why = f"{stats.received} webhook(s) received in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"

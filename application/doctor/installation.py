@@ -110,7 +110,10 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
     if not is_standby:
         why = "the server at replica_url is not a standby"
         yield Finding(
-            check="replica", state="warn", why=why, fix="point ORDERWRIGHT_REPLICA_URL at a standby, or unset it"
+            check="replica",
+            state="warn",
+            why=why,
+            fix="set ORDERWRIGHT_REPLICA_URL to the URL of a PostgreSQL standby, or unset the variable",
         )
     elif lag_s is None or lag_s > max_lag_s:
         why = "the replica has not replayed any transaction" if lag_s is None else f"{lag_s:.1f} s behind"
@@ -123,10 +126,16 @@ def _pooler(status: PoolerStatus) -> Iterator[Finding]:
     match status:
         case "in the way":
             why = (
-                "all connections go through a pooler: migrations and replays cannot run, processes must poll "
-                "for new work, and a crashed worker's jobs wait until its lease expires"
+                "all connections go through a pooler. As a result, migrations and event replays cannot run, and "
+                "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
+                "until its lease expires"
             )
-            yield Finding(check="pooler", state="warn", why=why, fix="set ORDERWRIGHT_DIRECT_URL to bypass the pooler")
+            yield Finding(
+                check="pooler",
+                state="warn",
+                why=why,
+                fix="set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler",
+            )
         case "passed by":
             yield Finding(check="pooler", state="ok", why="the direct_url setting bypasses the connection pooler")
         case "none":
@@ -160,12 +169,13 @@ def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
     if full:
         yield Finding(check="broker", state="warn", why=f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
-        why = f"{kind}: {len(missing)} queues do not exist yet; the first process to start creates them"
+        why = f"{kind}: {len(missing)} queues do not exist yet"
         yield Finding(
             check="broker",
             state="warn",
             why=why,
-            fix="start an Orderwright process, such as `orderwright relay`, which creates the queues",
+            fix="start an Orderwright process, such as `orderwright relay`; the process creates the missing "
+            "queues at startup",
         )
     else:
         yield Finding(check="broker", state="ok", why=f"{kind}: {len(depths)} queues, {waiting} messages")
@@ -213,7 +223,7 @@ def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Itera
             )
             yield Finding(check=name, state="warn", why=why, fix=fix)
         elif status.lag_s > MAX_LAG_S:
-            why = f"{status.lag_events} events and {status.lag_s:.0f} s behind"
+            why = f"the read model is {status.lag_events} events and {status.lag_s:.0f} s behind the event log"
             yield Finding(check=name, state="warn", why=why, fix="make sure that `orderwright projector` is running")
         else:
             yield Finding(

@@ -1,4 +1,4 @@
-"""Health checks for job processing: running processes and the backlog."""
+"""Health checks that report which Orderwright processes are running and how many jobs are waiting."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING

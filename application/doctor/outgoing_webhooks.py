@@ -1,4 +1,7 @@
-"""Health check that reports outgoing webhook endpoints with delayed deliveries or an HTTP 410 (Gone) response."""
+"""Health check for outgoing webhooks.
+
+The check reports an endpoint if deliveries to the endpoint are delayed, or if the endpoint returned HTTP 410 (Gone).
+"""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,4 +1,8 @@
-"""Health checks for PostgreSQL: write protection of stored events, blocking transactions and resource limits."""
+"""Health checks for PostgreSQL.
+
+The checks verify that stored events cannot be modified. They also report transactions that block other work, and
+resources that are close to their limits.
+"""
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -59,7 +63,7 @@ def _table_access(roles: Sequence[str]) -> Iterator[Finding]:
         yield Finding(
             check="table access",
             state="fail" if set(roles) & set(HTTP_API_ROLES) else "warn",
-            why="these database roles have privileges on Orderwright's tables that Orderwright did not grant: "
+            why="these database roles can access Orderwright's tables, but Orderwright did not grant that access: "
             f"{', '.join(roles)}",
             fix=f"if Orderwright does not use these roles, run: orderwright migrate revoke {shlex.join(roles)}",
         )

@@ -1,4 +1,4 @@
-"""Health check that compares the read model rows of recently changed orders with their events."""
+"""Health check that compares the read models with the event store. The check covers recently changed orders."""
 
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,6 +1,10 @@
 """Health checks for the settings that operators can change at runtime.
 
-The checks report lost changes, pipeline steps that an operator has paused, and processes that still use old settings.
+The checks report these conditions:
+
+- The settings store has lost changes that were saved earlier.
+- An operator has paused pipeline steps or order intake.
+- A process still uses an old version of the settings.
 """
 
 from collections.abc import Iterator, Mapping
@@ -82,8 +86,8 @@ def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
     """Report processes on an older version. One that stays behind has rejected the new version or is hung."""
     if behind:
         why = (
-            f"{sum(behind.values())} processes have not loaded version {version} of the settings; the "
-            f"oldest is on {min(behind)}"
+            f"{sum(behind.values())} processes have not loaded version {version} of the settings; the oldest "
+            f"version in use is {min(behind)}"
         )
         return Finding(
             check="settings",

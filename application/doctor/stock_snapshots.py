@@ -1,4 +1,4 @@
-"""Health check that compares each stock snapshot with the state rebuilt from its events."""
+"""Health check that verifies each stock snapshot by replaying the stock's events and comparing the result."""
 
 from collections.abc import Iterator, Sequence
 from typing import Protocol

@@ -1,7 +1,8 @@
 """Health checks that find stuck orders, payment authorizations that were never released, and late parcels.
 
-An order is stuck if a job that it needs is missing from the job queue. The quick check examines only orders that have
-no jobs at all. The full check reads the events of every order, so it finds every missing job.
+An order is stuck if a job that it needs is missing from the job queue. By default, the check examines only unfinished
+orders that have no job in the queue. A full scan reads the events of every order, so it also finds orders that lack
+only some of their jobs.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -87,7 +88,8 @@ def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
         check="late parcels",
         state="warn",
         why=why,
-        fix="list the waiting parcels with `orderwright parcels list` (add --ready for uncollected store pickups)",
+        fix="list the waiting parcels with `orderwright parcels list`; add --ready to list the store pickup "
+        "parcels that customers have not collected",
     )
 
 
@@ -109,8 +111,8 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
         return Finding(check="held money", state="fail", why=why, fix=fix, promise="P12")
     if held:
         why = (
-            f"the gateway refused to void the authorization for {decode_id(held[0].order_id)}; "
-            f"it expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
+            f"the gateway refused to void the authorization for {decode_id(held[0].order_id)}; the "
+            f"authorization expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
         )
         return Finding(
             check="held money",

@@ -1,4 +1,8 @@
-"""Build the append request for a change to an order that none of the order's own jobs made."""
+"""Build an `AppendRequest`, which tells the event store to save an order's new events and update the order's jobs.
+
+Use this module when a change comes from outside the order's normal processing, such as from an operator's command.
+`order_runner` builds the requests for normal processing.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,11 +1,11 @@
-"""Process a batch of orders: load their state, run their steps and append all resulting events together.
+"""Process a batch of orders: load each order, run its next pipeline steps, then store all new events together.
 
-To change stock, a worker locks the stock, reads its latest events and appends new ones in one transaction. Two workers
-that allocate the same SKU therefore take turns instead of conflicting. Orders that change no stock need no such lock.
-The worker caches orders and stock, so it reads each order only once.
+A worker changes a SKU's stock in one transaction: the worker locks the SKU, reads the latest stock events and appends
+new events. If two workers allocate the same SKU, the second worker waits for the lock, so their writes do not conflict.
+An order that changes no stock needs no stock lock. The worker caches orders and stock to avoid reading them again.
 
-The worker splits a batch if it must load many uncached SKUs or if a transaction has failed. Smaller batches let the
-first orders finish sooner and hold locks for less time.
+The worker splits a batch if it must load many uncached SKUs or if a transaction has failed. With smaller batches, the
+first orders finish sooner, and the worker releases its locks sooner.
 """
 
 from collections import defaultdict

@@ -1,8 +1,10 @@
-"""Rebuild missing job queue rows from the events, and find stuck orders.
+"""Find orders whose jobs are missing from the job queue, and recreate those jobs.
 
-An order's events determine which jobs it needs, so jobs lost to a backup restore or an accidental deletion can be
-recreated. If the rebuild recreates a job that has just finished, a worker discards the duplicate. The rebuild and the
-search both use constant memory and are safe while workers are running.
+Jobs can be lost when an operator restores a backup or deletes rows by accident. This module reads an order's events to
+determine which jobs the order needs.
+
+Finding and recreating jobs both use constant memory, and both are safe while workers are running. If this module
+recreates a job that has just finished, a worker discards the duplicate job.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,8 @@
 """Execute the jobs of one order in memory, and return the events and job queue changes to store.
 
-This module performs no I/O. It keeps executing the order's next steps until one needs an external service. It then
-records that the call is starting and returns the request for the worker to send.
+This module performs no I/O. It executes pipeline steps until a step needs to call an external service. The result then
+includes an event that marks the start of the call, and the request for the service. The worker stores the events and
+sends the request.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping

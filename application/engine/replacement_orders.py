@@ -1,4 +1,9 @@
-"""Load an order's replacements, and build the requests that hold them together with a payment sync."""
+"""Put replacement orders on hold when the original order's payment is disputed or refunded at the payment provider.
+
+A replacement order sends the customer new goods, for example after a parcel was lost. This module loads the replacement
+orders and builds the event store writes that put them on hold. The worker stores the holds in the same transaction as
+the dispute or refund.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime

@@ -1,13 +1,14 @@
 """Decide whether and when to retry a failed job.
 
-Attempts are counted in the database, and no other layer retries jobs. Backoff is exponential with full jitter, so
-workers that fail together do not retry together. If an external service sends a Retry-After value, that is the minimum
-delay.
+This module is the only place that schedules automatic job retries. The database stores each job's attempt count. The
+delay between attempts grows exponentially and is randomized (full jitter), so jobs that fail together are not retried
+together. If an external service sends a Retry-After value, the job waits at least that long.
 
 A failure does not count toward the job's retry limit in these cases:
 
-- The service was unreachable or rate-limited the call.
-- The worker postpones the retry because it is already retrying too many calls to that service.
+- The service was unreachable.
+- The service rejected the call because of a rate limit.
+- The worker is already retrying too many calls to the service, and therefore postpones this retry.
 - The service's circuit breaker has tripped, and calls for other orders are failing too.
 """
 

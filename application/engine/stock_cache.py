@@ -1,7 +1,8 @@
-"""Per-worker cache of stock state, which minimizes reads while stock locks are held.
+"""Cache stock state in each worker, so that the worker reads as little as possible while it holds a stock lock.
 
-A worker loads a SKU's latest snapshot and later events before it locks the SKU. While it holds the lock, it reads only
-the events added since then. The worker saves a new snapshot after a set number of events.
+Before a worker locks a SKU, the worker loads the latest stock snapshot and the events that follow the snapshot. After
+locking the SKU, the worker needs to read only the events that are not yet in the cache. The worker saves a new snapshot
+after a set number of events.
 """
 
 from collections import Counter, OrderedDict

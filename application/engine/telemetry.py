@@ -1,4 +1,7 @@
-"""Report a worker's commits and external calls to metrics and tracing, both of which are optional."""
+"""Record metrics and traces for a worker's database commits and external service calls.
+
+Metrics and tracing are optional.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

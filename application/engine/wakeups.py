@@ -1,8 +1,9 @@
-"""Notify workers of new jobs through the broker after a commit, on a best-effort basis.
+"""Notify workers through the message broker that new jobs have been committed to the database.
 
-A failed notification is not an error, because a separate process (the relay) sends missed notifications later.
-Publishing to an unresponsive broker blocks until a timeout, so workers publish from a background thread. If that
-thread's buffer is full, further notifications are dropped.
+Notifications are best-effort. If a notification is lost, the `orderwright relay` process notifies the workers later.
+
+Workers also create jobs and send these notifications. A worker publishes from a background thread, so that an
+unresponsive broker cannot block the worker. If that thread's buffer is full, the worker drops new notifications.
 """
 
 import threading

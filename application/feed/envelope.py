@@ -1,7 +1,7 @@
 """Convert stored events to the format that external consumers receive.
 
-Order IDs and SKUs are stored in an escaped form, so the conversion restores their original text. The result has no
-readable personal data or payment tokens.
+Order IDs and SKUs are stored in an escaped form, so the conversion restores their original text. Consumers can read
+neither personal data nor payment tokens from the converted events.
 """
 
 from collections.abc import Callable

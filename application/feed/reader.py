@@ -1,4 +1,7 @@
-"""Read the event log in order, one page at a time, without missing events that commit late."""
+"""Read the event log sequentially, one page at a time.
+
+A slow transaction can commit an event after newer events are already visible. The reader does not skip such an event.
+"""
 
 import time
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,4 @@
-"""Deliver stored events to a subscriber's handler function, in order and at least once.
+"""Deliver stored events to a subscriber's handler function, in log order. Delivery is at-least-once.
 
 Each subscription saves its position in the event log after the handler succeeds, and resumes from that position after a
 restart. A lease (a lock that expires) allows only one process at a time to consume a subscription.

@@ -1,7 +1,7 @@
 """Clean up the addresses of imported orders.
 
-Country names become country codes, and leading zeros are restored in postal codes. A shipping address with garbled
-characters is rejected.
+This module converts country names to country codes. It restores leading zeros that a spreadsheet removed from postal
+codes. It rejects a shipping address that contains garbled characters.
 """
 
 import re
@@ -50,7 +50,10 @@ def shipping_address(parts: Mapping[str, str]) -> dict[str, str]:
         return address
     if _DAMAGED_TEXT.search(" ".join(address.values())):
         cause = "has characters that were lost or garbled by a wrong encoding"
-        raise CommandRefused(f"{cause}; submit the original export, or save it as CSV UTF-8", field="ship_to")
+        raise CommandRefused(
+            f"{cause}; submit the original export from the shop, or save your spreadsheet in the CSV UTF-8 format",
+            field="ship_to",
+        )
     country = address["country"] = _country_code(address.get("country", ""))
     for required, substitute in (("name", "company"), ("street", "street2")):
         if required not in address and substitute in address:
@@ -103,8 +106,8 @@ def _name_key(name: str) -> str:
 def _postal_code(text: str, country: str) -> str:
     if SCIENTIFIC_NOTATION.fullmatch(text):
         raise CommandRefused(
-            "was rounded by a spreadsheet; use the original export, or format the column as "
-            "text and enter the code again",
+            "was rounded by a spreadsheet; use the original export from the shop. Alternatively, format the "
+            "spreadsheet column as text and retype the postal code",
             field="ship_to.postal_code",
         )
     if not (match := _NUMERIC_POSTAL_CODE.fullmatch(text)):

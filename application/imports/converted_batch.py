@@ -1,4 +1,4 @@
-"""Convert a batch of orders from an import file, and sort them into valid, skipped and rejected orders."""
+"""Convert a batch of imported orders to Orderwright's format. Classify each order as valid, skipped or rejected."""
 
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,4 +1,4 @@
-"""Group the rows of an import file by order, even if an order's rows are not adjacent.
+"""Group the rows of an import file by order ID, even if an order's rows are not adjacent.
 
 The rows are kept in a temporary SQLite database, so memory use does not grow with the file.
 """

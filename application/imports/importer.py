@@ -1,6 +1,7 @@
-"""Submit the orders in a shop's export file.
+"""Read orders from a file that an online shop exported, and submit them to the fulfillment pipeline.
 
-If an order was imported earlier and has since changed in the shop, it is flagged for an operator to review.
+If an order was imported earlier and has since changed in the shop, the importer flags the order for an operator to
+review.
 """
 
 import time

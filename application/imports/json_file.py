@@ -1,4 +1,7 @@
-"""Read a file of Shopify or WooCommerce orders: single objects, arrays, JSON Lines or API responses."""
+"""Read Shopify or WooCommerce orders from a JSON file.
+
+The file can contain one order, an array of orders, one order per line (JSON Lines) or saved API responses.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC
@@ -65,8 +68,8 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
     location = f"line {document.number}"
     if document.raw is None:
         raise CommandRefused(
-            f"this entry is not a JSON object, or is larger than {MAX_ORDER_BYTES} bytes; write the orders "
-            "as a JSON array or as JSON Lines",
+            f"this entry either is not a JSON object or is larger than {MAX_ORDER_BYTES} bytes; write the "
+            "orders as a JSON array or as JSON Lines",
             field=location,
         )
     try:
@@ -86,7 +89,8 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
     except orjson.JSONDecodeError as error:
         location = f"line {document.number + error.lineno - 1}"
         raise CommandRefused(
-            f"the text is not valid JSON ({error.msg}); the file may be cut off or edited", field=location
+            f"the text is not valid JSON ({error.msg}); check whether the file was truncated or edited by hand",
+            field=location,
         ) from None
     except orjson.JSONEncodeError:
         raise CommandRefused(

@@ -1,6 +1,6 @@
 """Convert an order from a shop's export to Orderwright's format, or decide to skip it.
 
-These rules apply to all export formats.
+The conversion rules in this module are the same for all export formats.
 """
 
 import re

@@ -115,8 +115,8 @@ class TableOrder(ExportedOrder):
         layout, mapping, field = self._layout, self._mapping, self._fields.get
         if self._conflict is not None:
             advice = (
-                "check whether two orders share an ID. If the column describes an order line, move it to the "
-                "[line] section of the mapping file"
+                "check whether two orders share an ID. If the value can differ for each item in an order, map "
+                "this column in the [line] section of the mapping file"
             )
             raise CommandRefused(
                 f"has different values in the order's rows; {advice}", field=layout.names[self._conflict]
@@ -188,15 +188,18 @@ class TableOrder(ExportedOrder):
                 "the row above"
             )
             raise CommandRefused(
-                f"is empty in the next row, so it is unclear whether that row belongs to this order; {advice}",
+                "is empty in the row after this order, so the importer cannot tell whether that row belongs to "
+                f"the order; {advice}",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
             return list(dict.fromkeys(map(tuple, rows)))
         if not has_total and len(set(map(tuple, rows))) < len(rows):
             raise CommandRefused(
-                "has identical rows, which may be duplicates; remove or merge them. If the rows are correct, map a "
-                "column to `order.total` or `line.line_id` in the mapping file"
+                "the order has identical rows. If the rows are accidental duplicates, remove the extra rows. If "
+                "the rows are separate items, merge them into one row. Alternatively, map a column to "
+                "`order.total` or `line.line_id` in the mapping file, so that the importer can check for "
+                "duplicates"
             )
         return rows
 
@@ -225,7 +228,8 @@ class TableOrder(ExportedOrder):
         quantity = parse_quantity(cells["quantity"], names["quantity"][0], self._mapping.decimal)
         if quantity and not (cells.get("amount") or cells.get("unit_price")):
             raise CommandRefused(
-                "is empty; write 0 for a free item", field=(names.get("amount") or names["unit_price"])[0]
+                "is empty; enter the price, or write 0 for a free item",
+                field=(names.get("amount") or names["unit_price"])[0],
             )
         return ExportedLine(
             sku=check_id(cells.get("sku", ""), "sku"),

@@ -1,4 +1,4 @@
-"""Convert and validate an order file without a database, for dry runs and the demo."""
+"""Convert and validate the orders in a file without connecting to a database. Dry runs and the demo use this."""
 
 from collections import Counter
 from dataclasses import dataclass

@@ -1,7 +1,8 @@
-"""Compute the tax, discount and shipping amounts of an imported order so that they add up to its total.
+"""Compute an imported order's tax, discount and shipping amounts so that they are consistent with the order total.
 
-Export files rarely say whether prices include tax, or whether the order discount includes the line discounts. This
-module tries each possibility and uses the one that matches the order's total. If none matches, the order is rejected.
+Export files rarely say whether prices include tax, or whether the order-level discount already includes the discounts
+on individual order lines. This module tries each interpretation and uses the one that produces the order's total. If no
+interpretation produces that total, the module rejects the order.
 """
 
 from collections.abc import Iterator

@@ -1,6 +1,6 @@
 """Parse the amounts, quantities, IDs and dates in imported order files.
 
-Error messages quote a value only if it is a short number, because other values could be personal data.
+An error message includes the invalid value only if the value is a short number. Any other value could be personal data.
 """
 
 import re
@@ -90,7 +90,10 @@ def parse_boolean(text: str, field: str) -> bool:
 def check_id(text: str, field: str) -> str:
     """Reject an ID that a spreadsheet has rewritten, because it would name another order or product."""
     if text[:1].isdigit() and (SCIENTIFIC_NOTATION.fullmatch(text) or _FORMATTED_ID.fullmatch(text)):
-        advice = "submit the original export, or import that column as text"
+        advice = (
+            "submit the original export from the shop. If you edit the export in a spreadsheet, load this "
+            "column as text"
+        )
         raise CommandRefused(f"was reformatted as a number by a spreadsheet ({text[-12:]}); {advice}", field=field)
     return text
 

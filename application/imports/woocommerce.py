@@ -64,7 +64,10 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         order.require("total", "line_items")
         if order.has("total_shipping") and not order.has("shipping_total"):
-            raise CommandRefused("is from WooCommerce's legacy API; export it from /wp-json/wc/v3/orders")
+            raise CommandRefused(
+                "the order is from WooCommerce's legacy API, which is not supported; export the order from "
+                "/wp-json/wc/v3/orders"
+            )
         currency = parse_currency(order.text("currency"))
         # Gift card plugins subtract the redeemed amount from the total.
         gift_cards = order.children("gift_cards") + order.children("pw_gift_cards_redeemed")
@@ -90,8 +93,8 @@ class WooCommerceOrder(ExportedOrder):
         order = self._order
         if order.text("parent_id") not in {"", "0"}:
             raise CommandRefused(
-                "marks this order as a suborder, and its items could ship twice if the parent order also lists "
-                "them; to ship the suborder anyway, set parent_id to 0",
+                "marks this order as a suborder of another order. If both orders list the same items, those items "
+                "could ship twice. To ship the suborder anyway, set parent_id to 0",
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")

@@ -1,10 +1,11 @@
-"""Store validated submissions as orders. An order is accepted once its first event is committed.
+"""Store new orders that have passed validation. An order counts as accepted once its first event is committed.
 
-Submitting an identical order again has no effect, and a different order with the same ID is rejected. A caller can
-therefore always retry after a lost response or a database outage.
+Submitting an identical order again has no effect, so a caller can safely retry after a lost response or a database
+outage. This module rejects an order that reuses an existing ID with different content.
 
-After the commit, this module notifies the workers through the message broker. If the broker fails, it logs the error
-and pauses notifications. This only delays the orders, because a separate process sends missed notifications later.
+After the commit, this module notifies the workers through the message broker. If the broker fails, this module logs the
+error and pauses notifications. The orders are delayed but not lost, because the `orderwright relay` process notifies
+the workers later.
 """
 
 from collections.abc import Callable, Mapping, Sequence
