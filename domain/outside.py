@@ -1,11 +1,11 @@
 """Interfaces, requests and responses of the external services: risk, payment, carrier, warehouse and email.
 
-Domain code only builds requests; a worker decrypts any personal data in them and sends them. Every request with a side
-effect has an idempotency key that stays the same across retries. The service uses the key to detect duplicates and to
-look up the result of an earlier request.
+Domain code builds requests but never sends them. A worker decrypts the personal data in a request and then sends the
+request. Every request with a side effect has an idempotency key that stays the same across retries. The external
+service uses the key to detect duplicates and to look up the result of an earlier request.
 
-An adapter returns a business rejection, such as a declined card, as a normal response. For a technical failure it
-raises an exception from `domain.errors`: `Unavailable` (request not delivered), `Transient` (retry later),
+An adapter returns a business rejection, such as a declined card, as a normal response. For a technical failure, the
+adapter raises an exception from `domain.errors`: `Unavailable` (request not delivered), `Transient` (retry later),
 `OutcomeUnknown` (request may have been processed) or `Poison` (invalid response).
 """
 

@@ -1,8 +1,10 @@
-"""Types for personal data (names, addresses, notes), which events store encrypted, and for its encryption keys.
+"""Types for personal data (names, addresses, notes) and for the keys that encrypt it.
 
-Business rules use only unencrypted fields such as country, amounts and SKUs, and pass encrypted values through. The
-application decrypts them just before an external call, dashboard page or export needs them. Destroying a customer's key
-erases the data permanently and leaves the order's amounts intact.
+Events store personal data in encrypted form. Business rules read only unencrypted fields, such as country, amounts and
+SKUs, and copy encrypted values unchanged. The application decrypts a value only when an external call, a dashboard page
+or an export needs that value.
+
+Destroying a customer's key makes that customer's personal data permanently unreadable. Order amounts stay readable.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,7 @@
 """The stock aggregate: on-hand, allocated and backordered quantities of one SKU at one warehouse.
 
-An order allocates units, but they count as on hand until the parcel ships. Backorders are served first-in, first-out. A
-new order can use only the units that are neither allocated nor needed for a backorder.
+Units that are allocated to an order still count as on hand until their parcel ships. Backorders are served first-in,
+first-out. A new order can use only the units that are neither allocated nor needed for a backorder.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""Commands of the payment aggregate, including results reported by the gateway or an operator."""
+"""Commands of the payment aggregate.
+
+Some commands start a payment operation. Others record a result that the payment gateway or an operator reported.
+"""
 
 from datetime import datetime
 

@@ -1,8 +1,8 @@
-"""Business rules for an order's payment: authorize, capture per parcel, and void the remainder.
+"""Business rules for an order's payment: authorize it, capture each parcel's amount, and void the unused amount.
 
-Before each call to the payment gateway, an event records an idempotency key that stays the same across retries. At most
-one authorization is active and one operation is pending at a time. The captured amount never exceeds the authorized
-amount.
+Before each call to the payment gateway, an event records an idempotency key that stays the same across retries. A
+payment has at most one active authorization and at most one pending gateway call. The captured amount never exceeds the
+authorized amount.
 """
 
 from collections.abc import Sequence
@@ -136,8 +136,8 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
         return []
     if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
         raise CommandRefused(
-            "cannot write off this parcel's payment or record it as paid elsewhere, because the payment gateway can "
-            "still capture the payment"
+            "the payment gateway can still capture this parcel's payment, so you can neither write off the "
+            "payment nor record it as paid elsewhere"
         )
     settled = ParcelSettled(
         fulfillment_id=command.fulfillment_id,

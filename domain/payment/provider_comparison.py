@@ -1,4 +1,7 @@
-"""Compare a payment as the payment provider reports it with the local record, and return events for the differences."""
+"""Compare the payment provider's record of a payment with Orderwright's record.
+
+The comparison returns the events that bring Orderwright's record up to date.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime

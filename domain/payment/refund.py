@@ -1,7 +1,8 @@
 """Business rules for approving refunds and paying them through the payment gateway.
 
-Each parcel is charged separately, so a refund is split across those charges. The total of the currently approved
-refunds never exceeds the captured amount, so repeated or concurrent requests cannot refund the same money twice.
+The customer is charged separately for each parcel, so one refund may be split across several charges. The total of the
+currently approved refunds never exceeds the captured amount, so repeated or concurrent requests cannot refund the same
+money twice.
 """
 
 from collections.abc import Sequence

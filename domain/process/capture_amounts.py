@@ -1,7 +1,7 @@
 """Calculate how much to charge the customer for each parcel of an order.
 
-The first parcel to be charged includes shipping and fees, even if the rest of the order is cancelled later. Money that
-the shop has already received, such as a gift card payment, reduces the charges.
+The first charge includes the shipping cost and fees of the whole order. Cancelling the remaining parcels later does not
+reduce that charge. Money that the shop has already received, such as a gift card payment, reduces the charges.
 """
 
 from collections import Counter

@@ -1,6 +1,7 @@
-"""Events about the processing of an order, such as a step that failed or an operator's retry of it.
+"""Events that record the progress of order processing, for example that a step failed or was retried.
 
-Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
+Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
+CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
 """
 
 from datetime import datetime

@@ -1,6 +1,6 @@
 """Explain to an operator why an order is on hold and what to do next.
 
-The explanations never quote the notes that staff typed, because those may contain personal data.
+The explanations never quote staff notes, because a note may contain personal data.
 """
 
 from collections.abc import Iterator

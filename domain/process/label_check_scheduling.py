@@ -1,13 +1,14 @@
 """Decide when to ask the carrier whether the label of an unshipped parcel was scanned or voided.
 
-These checks are jobs of the tracking step. Ordinal 1 tracks the shipped parcel, the following ordinals poll each of its
-voidable labels, and ordinals above `FINAL_CHECK_BASE` are final checks. A dead-lettered check is no longer scheduled,
-so it does not block its order.
+Each label check runs as a job of the tracking step. If a check fails and goes to the dead-letter queue, the order
+continues without that check.
 """
 
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView, order_stream
 
+# A parcel's tracking jobs are numbered by ordinal. Job 1 tracks the parcel after it ships. From FIRST_POLL on, each job
+# polls one voidable label. Jobs above FINAL_CHECK_BASE are final checks (see `final_check_ordinal`).
 FIRST_POLL = 2
 FINAL_CHECK_BASE = 1_000
 

@@ -36,8 +36,9 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     parcel = require_parcel(view, number)
     if parcel.voidable_labels and parcel.handed_over and units and subtract_units(parcel.units, units):
         raise CommandRefused(
-            f"cannot record a partial shipment: all of parcel {number} is already recorded as shipped, for example "
-            "by a carrier scan. If units were left out of the parcel, refund or reship those units"
+            f"cannot record a partial shipment: all of parcel {number} is already recorded as shipped, for "
+            "example because the carrier scanned its label. If units were left out of the parcel, refund or "
+            "reship those units"
         )
     changes: Changes = ()
     units = units_in(parcel, units) if units and not parcel.handed_over else ()

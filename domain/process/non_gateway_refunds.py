@@ -1,7 +1,8 @@
 """Calculate the refund due for a payment that was made outside the payment gateway, such as by gift card.
 
-If a customer paid by both credit card and gift card, refunds and cancellations apply to the credit card first. An
-operator must refund the rest to the gift card manually. Amounts are in minor currency units, such as cents.
+If a customer paid by both credit card and gift card, refunds and cancellations apply to the credit card first. If the
+refund exceeds the credit card payment, an operator must manually refund the excess to the gift card. Amounts are in
+minor currency units, such as cents.
 """
 
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Find the problems of an order that an operator must handle, such as a disputed payment or a lost parcel."""
+"""Find an order's problems that need an operator's action, such as a disputed payment or a lost parcel."""
 
 from collections.abc import Iterator
 from enum import StrEnum

@@ -1,4 +1,7 @@
-"""Compare what a customer has paid for an order, net of refunds, with the value of the goods shipped or to ship."""
+"""Compare the amount that a customer paid for an order with the value of the order's goods.
+
+Refunds are subtracted from the amount paid. The value covers both shipped goods and goods that are waiting to ship.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

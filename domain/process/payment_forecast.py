@@ -1,4 +1,4 @@
-"""Predict how much will be charged, voided or refunded if an order's goods are shipped or cancelled.
+"""Predict how shipping or cancelling goods would affect a payment: the amounts to charge, void and refund.
 
 Amounts are in minor currency units, such as cents.
 """

@@ -1,4 +1,7 @@
-"""Record changes that the payment provider reports for an order, and put the order on hold or resume it as needed."""
+"""Record payment changes that the payment provider reports, such as a dispute or a refund.
+
+A change can put the order on hold or release the order from a hold.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime

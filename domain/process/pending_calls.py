@@ -1,4 +1,7 @@
-"""Find an order's pending calls to external services: those that were started and have no recorded result."""
+"""Find an order's pending calls to external services.
+
+A call is pending if it has started but has no recorded result.
+"""
 
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import (

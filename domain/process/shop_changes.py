@@ -1,4 +1,4 @@
-"""Decide whether an operator must review an order that changed in the online shop after it was imported."""
+"""Decide whether an operator must review an imported order that was later changed in the online shop."""
 
 from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_view import OrderView

@@ -1,8 +1,8 @@
 """Choose which warehouses ship an order, based on available stock.
 
-Warehouses that serve the destination country are preferred, then those listed first in the settings. If no single
-warehouse has all the goods, the order is split across several. Out-of-stock units are backordered or cancelled,
-according to the order's shipping policy.
+Warehouses that serve the destination country have priority. Between warehouses of equal priority, the one listed first
+in the settings is preferred. If no single warehouse has all the goods, the order is split across several. The order's
+shipping policy determines whether out-of-stock units are backordered or cancelled.
 """
 
 from collections import Counter

@@ -1,7 +1,8 @@
-"""Reconcile payment events with an export from the payment provider's dashboard (one row per payment).
+"""Reconcile Orderwright's payment events with a file exported from the payment provider's dashboard.
 
-Rows are matched by the provider's payment ID, because they have no idempotency keys. The export does not state how much
-of a payment was captured, so this module can check only that the recorded amount is plausible.
+The file has one row per payment. The rows contain no idempotency keys, so this module matches rows to events by the
+provider's payment ID. The rows also omit the captured amount, so this module can check only that the captured amount in
+the events is plausible.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,7 @@
-"""Reconcile payment events with the payment gateway's transactions, and orders with stock records.
+"""Check that payment events match the payment gateway's transactions, and that orders match the stock records.
 
-These functions do no I/O. They report differences but never correct them, because an operator must first find the
-cause, such as a lost gateway response or lost data.
+These functions do no I/O. They report differences and correct nothing, because an operator must first find the cause of
+each difference. Possible causes include a lost gateway response and data loss.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Compare an order's payment with the totals that the payment provider's API reports for it."""
+"""Compare the payment totals that Orderwright recorded for an order with those from the payment provider's API."""
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta

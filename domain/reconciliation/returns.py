@@ -1,4 +1,4 @@
-"""Check that returns agree with the stock records, the refunds and the replacement orders."""
+"""Check that customer returns are consistent with the stock records, the refunds and the replacement orders."""
 
 from collections import Counter
 from collections.abc import Iterator

@@ -1,4 +1,7 @@
-"""Commands of the returns aggregate. They carry any data needed from other aggregates, such as shipped quantities."""
+"""Commands of the aggregate that handles customer returns.
+
+Each command includes the data that it needs from other aggregates, such as the shipped quantities.
+"""
 
 from collections import Counter
 from datetime import datetime

@@ -49,7 +49,8 @@ def decide(command: ReturnCommand, returns: Returns) -> Sequence[ReturnEvent]:
 def _open(command: Open) -> Sequence[ReturnEvent]:
     if command.opened.number > MAX_RETURNS:
         raise CommandRefused(
-            f"an order can have at most {MAX_RETURNS:,} returns; refund the order without creating a return"
+            f"an order can have at most {MAX_RETURNS:,} returns; you can still refund the customer without "
+            "creating a return"
         )
     others = "digital, not shipped, in an undelivered parcel or already part of a return"
     if not command.opened.units:

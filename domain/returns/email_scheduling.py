@@ -1,4 +1,4 @@
-"""Decide which customer emails an order's returns need."""
+"""Decide which emails to send to a customer who returns goods."""
 
 from collections.abc import Iterator
 from enum import IntEnum

@@ -1,4 +1,4 @@
-"""The prepaid shipping label of a return: its events and its state."""
+"""Events and state of the prepaid shipping label that a customer uses to return goods."""
 
 from datetime import datetime
 from typing import Literal, assert_never

@@ -1,4 +1,4 @@
-"""Build the adapters for alerting: the email sender, the alert state store and daily statistics."""
+"""Build the three adapters for alerting: the email sender, the alert state store and the daily statistics reader."""
 
 from contextlib import ExitStack
 from datetime import datetime

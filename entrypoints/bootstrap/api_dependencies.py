@@ -1,4 +1,4 @@
-"""Build the services that the API needs to read and change orders, and the database store for API tokens."""
+"""Build the HTTP API's dependencies: the API token store and the services that read and change orders."""
 
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,4 +1,4 @@
-"""Broker administration: create and check queues, and generate RabbitMQ definitions."""
+"""Message broker administration: create queues, check queues, and generate a RabbitMQ definitions file."""
 
 import re
 import time

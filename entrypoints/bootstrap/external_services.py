@@ -1,6 +1,7 @@
 """Build the clients for the payment, carrier, email, risk and warehouse services.
 
-This module also exposes their health checks, and the payment gateway's transaction records for reconciliation.
+This module also provides a health check for each service, and reads the payment gateway's transactions for
+reconciliation.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Re-export the fake Stripe server for the demo, which must not import the `infrastructure` package directly."""
+"""Re-export the fake Stripe server, because the demo must not import the `infrastructure` package directly."""
 
 from orderwright.infrastructure.simulator.stripe.request_handler import Request
 from orderwright.infrastructure.simulator.stripe.server import StripeServer

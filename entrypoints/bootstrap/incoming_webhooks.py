@@ -1,4 +1,7 @@
-"""Build the components that verify, parse and store incoming webhooks and find the order that each refers to."""
+"""Build the components that receive incoming webhooks.
+
+The components verify, parse and store each webhook. They also find the customer order that the webhook refers to.
+"""
 
 import re
 from collections.abc import Callable, Sequence

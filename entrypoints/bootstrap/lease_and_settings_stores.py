@@ -1,6 +1,7 @@
-"""Build the stores for distributed leases and for settings that can change without a restart.
+"""Build the lease store and the runtime settings store.
 
-They use PostgreSQL by default, or etcd if the `coordination_url` setting is set.
+A lease is a distributed lock that expires. A runtime setting is a setting that can change without a restart. Both
+stores use etcd if `coordination_url` is set, and PostgreSQL otherwise.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Build a process's metrics and tracing. Their libraries are imported only if the settings enable them."""
+"""Set up metrics and tracing for a process.
+
+The library for each feature is imported only if the settings enable that feature.
+"""
 
 from contextlib import ExitStack, nullcontext
 from functools import cached_property

@@ -62,7 +62,7 @@ class OutgoingWebhooks:
             allowed = [ip_network(text) for text in self._settings.webhook_allowed_networks.split()]
         except ValueError as error:
             raise Misconfigured(
-                f"webhook_allowed_networks: {error}; list addresses or networks such as 10.1.0.0/16, "
-                "separated by spaces"
+                f"webhook_allowed_networks: {error}; the value must be a space-separated list of IP addresses or "
+                "networks, such as 10.1.0.0/16"
             ) from None
         return lambda url: HttpWebhookClient(url, allowed)

@@ -24,9 +24,9 @@ def require_durability(
     if disabled and not accept_data_loss:
         raise Misconfigured(
             f"the database may lose accepted orders in a crash ({disabled}): turn these settings on in the "
-            "PostgreSQL server configuration and in any database or role override. If losing orders is "
-            "acceptable, set `accept_data_loss = true` (ORDERWRIGHT_ACCEPT_DATA_LOSS). If the storage "
-            "needs no fsync, as on Neon, set `durable_storage = true`"
+            "PostgreSQL server configuration, and check that no ALTER DATABASE or ALTER ROLE override turns them "
+            "off. If losing orders is acceptable, set `accept_data_loss = true` (ORDERWRIGHT_ACCEPT_DATA_LOSS). "
+            "If your database host keeps data safe without fsync (Neon does), set `durable_storage = true`"
         )
     return settings
 

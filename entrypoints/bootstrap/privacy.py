@@ -1,4 +1,8 @@
-"""Build the personal data operations: GDPR erasure and export, encrypting old plaintext data, and key rotation."""
+"""Build the services that manage customers' personal data.
+
+The services erase a customer's data (GDPR), export a customer's data, encrypt old plaintext data, and rotate the master
+encryption key.
+"""
 
 import time
 from collections.abc import Callable, Iterator

@@ -1,6 +1,6 @@
 """Build the long-running background processes, such as those that accept orders, run jobs and update read models.
 
-The main loop of each process updates a heartbeat, which liveness checks read.
+The main loop of each process updates a heartbeat. Liveness checks use the heartbeat to detect a stuck process.
 """
 
 from collections.abc import Callable, Iterable

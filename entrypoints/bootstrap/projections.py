@@ -99,8 +99,8 @@ class Projections:
         elif name in {model.name for model in self._select(None)}:
             raise CommandRefused(
                 f"cannot drop the projection {name}, because it is in use. To drop a custom projection, first remove "
-                "it from the `projections` setting. To drop only the table copies kept for a rebuild or rollback, "
-                "use --keep-live"
+                "it from the `projections` setting. To keep the live tables and drop only their rebuild and rollback "
+                "copies, use --keep-live"
             )
         drop(self._direct, name, keep_live=keep_live)
 

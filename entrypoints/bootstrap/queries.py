@@ -1,4 +1,4 @@
-"""Build the read-only queries that the CLI and the dashboard use, with their database dependencies."""
+"""Build the read-only database queries that the CLI and the dashboard use."""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime

@@ -1,4 +1,7 @@
-"""Route read model queries to the read replica, or to the primary if the replica is missing or lagging."""
+"""Choose the database server for read model queries.
+
+Queries normally go to the read replica. They go to the primary if the replica is unconfigured, unreachable or lagging.
+"""
 
 from collections.abc import Callable, Sequence
 from threading import Lock

@@ -74,8 +74,8 @@ class LiveSettings:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         if self._settings.coordination_url is None:
             raise CommandRefused(
-                "`settings restore` applies only to etcd, and your settings are stored in PostgreSQL. "
-                "After restoring a database backup, check `settings history` and reapply any lost changes"
+                "`settings restore` applies only to etcd, but your settings are stored in PostgreSQL. After "
+                "restoring a database backup, check `settings history` and reapply any lost changes"
             )
         cached = self.cache().load()
         if cached is None:

@@ -1,4 +1,7 @@
-"""Give the CLI access to the simulator, a server of fake external services. Requires `orderwright[simulator]`."""
+"""Give the CLI access to the simulator, a server that imitates the external services.
+
+The simulator requires the optional dependencies in `orderwright[simulator]`.
+"""
 
 from orderwright.infrastructure.simulator import Behavior, SimulatorConfig, serve
 from orderwright.infrastructure.simulator.ledger import LedgerInUse

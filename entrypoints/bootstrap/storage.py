@@ -1,7 +1,7 @@
 """Build the database connections and the stores that use them.
 
-Without a `database_url`, this starts the embedded PostgreSQL server in the data directory. Processes that share the
-directory share the server, and the last one to exit stops it.
+If `database_url` is not set, this module starts an embedded PostgreSQL server in the data directory. All processes with
+the same data directory use that server. The last process to exit stops the server.
 """
 
 from collections.abc import Mapping

@@ -15,7 +15,10 @@ def alerts(
     cli: Cli,
     *,
     once: Annotated[
-        bool, typer.Option("--once", help="check the alert conditions once and print the daily summary; send no email")
+        bool,
+        typer.Option(
+            "--once", help="run the alert checks once, print the daily summary, and exit without sending email"
+        ),
     ] = False,
     with_parent: WithParent = False,
 ) -> int:

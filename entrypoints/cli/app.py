@@ -1,4 +1,4 @@
-"""The root Typer application. `entrypoints.cli.registry` loads its commands."""
+"""The root Typer application of the CLI. `entrypoints.cli.registry` loads the subcommands."""
 
 from typing import Annotated
 

@@ -1,6 +1,6 @@
 """CLI commands that start the long-running background processes, such as `orderwright worker`.
 
-The first SIGTERM or SIGINT starts a graceful shutdown. A second one exits immediately.
+The first SIGTERM or SIGINT starts a graceful shutdown. A second signal stops the process immediately.
 """
 
 from typing import TYPE_CHECKING, Annotated, Protocol
@@ -39,8 +39,8 @@ Partitions = Annotated[
     typer.Option(
         min=1,
         max=64,
-        help="split the work into this many partitions, so that several processes can work in parallel; "
-        "the number is saved and applies to all processes of this type",
+        help="split the work into this many partitions, so that several processes can work in parallel; the "
+        "partition count is saved and applies to every process that runs this command",
     ),
 ]
 WithParent = Annotated[bool, typer.Option("--with-parent", hidden=True, help="stop when standard input is closed")]
@@ -75,7 +75,10 @@ def serve(
 def worker(
     cli: Cli,
     steps: Annotated[
-        str, typer.Option(help="steps that this worker runs, separated by commas, such as capture,label (default: all)")
+        str,
+        typer.Option(
+            help="comma-separated order processing steps that this worker runs, such as capture,label (default: all)"
+        ),
     ] = "",
     name: Annotated[
         str | None, typer.Option(help="name that identifies this worker in logs and in the job queue")

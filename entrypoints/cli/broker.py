@@ -43,7 +43,9 @@ def check(cli: Cli) -> int:
 def definitions(
     _cli: Cli,
     *,
-    vhost: Annotated[str, typer.Option("--vhost", help="RabbitMQ virtual host to define")] = "orderwright",
+    vhost: Annotated[
+        str, typer.Option("--vhost", help="name of the RabbitMQ virtual host in the printed definitions")
+    ] = "orderwright",
     nodes: Annotated[int, typer.Option("--nodes", min=1, max=9, help="number of replicas of each queue")] = 3,
     max_length: Annotated[
         int, typer.Option("--max-length", min=100, help="maximum number of messages in each queue")
@@ -54,8 +56,8 @@ def definitions(
             "--passwords",
             exists=True,
             dir_okay=False,
-            help="file of RabbitMQ passwords, with one line per process type, such as `worker PASSWORD`; without "
-            "this option, no RabbitMQ users are defined",
+            help="file of passwords for the RabbitMQ users, with one line per process type, such as `worker "
+            "PASSWORD`. If you omit this option, the printed definitions contain no users",
         ),
     ] = None,
 ) -> None:

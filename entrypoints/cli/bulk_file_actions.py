@@ -1,4 +1,7 @@
-"""Apply an order or stock change for each row of a file. A rejected row is reported and does not stop the others."""
+"""Apply bulk changes from a file. Each row changes either a customer order or a stock level.
+
+If a row is rejected, the command reports that row and continues with the next row.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Protocol, TypeVar

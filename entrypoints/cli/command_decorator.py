@@ -1,4 +1,4 @@
-"""The `command` decorator and the `Cli` context that every CLI command receives.
+"""The `command` decorator, which defines a CLI command, and the `Cli` context object passed to each command.
 
 The decorator adds shared options such as `--data-dir`, `--config` and `--output`, uses the function's return value as
 the exit code, and reports expected errors without a traceback.
@@ -42,7 +42,8 @@ MinPosition = Annotated[
     int,
     typer.Option(
         "--min-position",
-        help="before running the query, wait until the data is up to date with this event log position",
+        help="before running the query, wait until the read models include all events up to this position in the "
+        "event log",
         min=0,
     ),
 ]

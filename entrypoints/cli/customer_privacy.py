@@ -22,7 +22,10 @@ app = group("customers", "Export or erase personal data (GDPR), and manage its e
 
 CustomerId = Annotated[str | None, typer.Argument(metavar="ID", help="the shop's customer ID")]
 Email = Annotated[str | None, typer.Option(help="select the customer by email address", show_default=False)]
-Guest = Annotated[str | None, typer.Option("--order", help="select a guest customer by order ID", show_default=False)]
+Guest = Annotated[
+    str | None,
+    typer.Option("--order", help="select a customer who has no account by the ID of their order", show_default=False),
+]
 
 RETENTION_NOTICE = (
     "Order amounts, SKUs and countries are retained, so that payments and stock still reconcile.\n"
@@ -48,7 +51,10 @@ def erase(  # noqa: PLR0913 - one parameter per option
     ] = False,
     reason: Annotated[
         str,
-        typer.Option(help="reason for the GDPR erasure (required); the reason stays on record, so omit personal data"),
+        typer.Option(
+            help="reason for the GDPR erasure (required); the reason is stored permanently, so do not put personal "
+            "data in it"
+        ),
     ] = "",
     yes: Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")] = False,
 ) -> int:
@@ -80,7 +86,7 @@ def _erase_again(cli: Cli, runtime: "Runtime", eraser: "Eraser", *, yes: bool) -
 
     customers = list(runtime.customers.restored_after_erasure())
     if not customers:
-        cli.echo("nothing was erased: this database contains no restored personal data from earlier GDPR erasures")
+        cli.echo("nothing was erased: no previously erased personal data has reappeared in this database")
         return 0
     _confirm(f"the personal data of {len(customers)} previously erased customers", str(len(customers)), yes=yes)
     rejected = 0
@@ -147,7 +153,10 @@ def encrypt(cli: Cli) -> int:
             "for `orderwright projector` to catch up, then run this command again"
         )
         return PARTIAL
-    cli.echo("no personal data is left in plain text; for older backups, see docs/operations/personal-data.md")
+    cli.echo(
+        "no personal data is left in plain text. Older backups may still contain plain text; see "
+        "docs/operations/personal-data.md"
+    )
     return 0
 
 

@@ -38,7 +38,8 @@ def add(
     no_password: Annotated[
         bool,
         typer.Option(
-            "--no-password", help="create the user without a password, because a reverse proxy authenticates the user"
+            "--no-password",
+            help="create the user without a password; use this option if a reverse proxy handles sign-in",
         ),
     ] = False,
 ) -> None:

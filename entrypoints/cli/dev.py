@@ -34,7 +34,11 @@ def dev(
     *,
     port: Annotated[
         int | None,
-        typer.Option(help="dashboard and API port (default: 8080, or a free port if it is in use)", min=0, max=65535),
+        typer.Option(
+            help="port for the dashboard and the API (default: 8080; if 8080 is in use, any free port)",
+            min=0,
+            max=65535,
+        ),
     ] = None,
     headless: Annotated[
         bool, typer.Option("--headless", help="print only logs, without the periodic status summary")

@@ -104,7 +104,8 @@ def edit(
     *,
     dead_letter_id: DeadLetterId,
     file: Annotated[
-        Path | None, typer.Option(help="file with the new message body; - is standard input", show_default=False)
+        Path | None,
+        typer.Option(help="file with the new message body; pass - to read standard input", show_default=False),
     ] = None,
     reason: Reason = "",
     then_retry: Annotated[
@@ -154,7 +155,10 @@ def _new_body(old: bytes, file: Path | None) -> bytes | None:
     if file is not None:
         return sys.stdin.buffer.read(_MAX_BODY_BYTES) if str(file) == "-" else file.read_bytes()[:_MAX_BODY_BYTES]
     if not sys.stdin.isatty():
-        raise Usage("cannot open an editor without a terminal; use --file, with - for standard input")
+        raise Usage(
+            "cannot open an editor without a terminal; use --file PATH to read the new message body from a file, "
+            "or `--file -` to read standard input"
+        )
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "message.json")
         path.write_bytes(old)

@@ -1,7 +1,8 @@
-"""Options and execution shared by the bulk dead-letter commands `retry`, `discard` and `restore`.
+"""Shared code of the commands `dlq retry`, `dlq discard` and `dlq restore`, which act on many dead letters.
 
-Each accepts IDs, or a filter with `--all-matching`. A bulk action is throttled by `--rate` and shows progress. On
-Ctrl-C it stops cleanly and prints the number processed and the command to resume.
+The user selects dead letters either by ID or by a filter with `--all-matching`. The command shows its progress, and
+`--rate` limits its speed. On Ctrl-C, the command stops cleanly. It then prints how many dead letters it processed and
+how to resume.
 """
 
 import inspect

@@ -1,7 +1,7 @@
 """`orderwright dlq list|groups|show|export`: inspect the failed jobs and messages in the dead-letter queue.
 
-Lists omit message bodies. `show` prints the start of the body with control characters escaped, and `export` encodes the
-body as base64.
+`list` and `groups` omit message bodies. `show` prints the start of the body with control characters escaped, and
+`export` encodes the body as base64.
 """
 
 import base64
@@ -101,7 +101,7 @@ def groups(
     rows = [{**asdict(entry), "where": entry.place} for entry in records]
     cli.rows(rows, GROUP_COLUMNS, empty="no dead letters")
     if records and cli.output_format == "table":
-        cli.echo(f"to list a group: `orderwright dlq list group={records[0].group}`")
+        cli.echo(f"to list the dead letters in a group: `orderwright dlq list group={records[0].group}`")
 
 
 @command(app, "show", data=True)

@@ -1,6 +1,7 @@
-"""Find the refunds that an order received outside the returns process.
+"""Find an order's earlier refunds that were not part of a return.
 
-If the customer later returns the same goods, these refunds can be deducted so that the shop does not pay twice.
+A customer may return goods that were already refunded. An operator can then deduct the earlier refund from the refund
+for the return, so that the shop does not pay twice.
 """
 
 from collections import Counter

@@ -29,8 +29,9 @@ def require_claimable_units(view: OrderView, parcel: int) -> Counter[int]:
     """Return `claimable_units`. Raises `CommandRefused` if there are none."""
     if not (units := claimable_units(view, parcel)):
         raise CommandRefused(
-            f"parcel {parcel} has nothing left to refund or reship: each unit was already settled or is part of a "
-            "return. To refund or reship units that are in an open return, cancel that return first"
+            f"parcel {parcel} has nothing left to refund or reship: each unit was either already settled (for "
+            "example, refunded) or included in a return. To refund or reship units that are in an open return, "
+            "cancel that return first"
         )
     return units
 

@@ -1,7 +1,8 @@
 """Create the free replacement order for an exchange or a reshipment.
 
-The replacement has a total of zero and no payment token, so the customer cannot be charged for it. It reuses the line
-numbers of the original order, so that each item's original price and custom text (such as an engraving) can be found.
+The replacement has a total of zero and no payment token, so the customer cannot be charged for it. The replacement uses
+the same line numbers as the original order. Other code uses these numbers to look up each item's price and custom text
+(such as an engraving) in the original order.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,7 @@
-"""Hold replacement orders if the payment for the original order is disputed or refunded outside Orderwright."""
+"""Put replacement orders on hold when the original order's payment has a problem.
+
+This happens when the customer disputes the payment, or when the payment is refunded outside Orderwright.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime

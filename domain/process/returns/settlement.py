@@ -99,9 +99,9 @@ def _covered_by_earlier_refunds(
     in_shop = refunded_in_shop(paid)
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
-            f"the order was {in_shop.label} in the shop, but the refunded amount is unknown. If the shop's refund "
-            "covered these goods, choose the no-refund option. Otherwise, choose 'ignore' to refund or replace the "
-            "goods in full",
+            f"the order was {in_shop.label} in the shop, but the refunded amount is unknown. If the shop already "
+            "refunded these goods, choose the no-refund option. Otherwise, choose 'ignore' to refund or replace "
+            "the goods in full",
             field="earlier_refunds",
         )
     if choice is None and (units or amount):
@@ -110,8 +110,8 @@ def _covered_by_earlier_refunds(
         found += ["an unknown amount in the shop, which cannot be deducted"] if in_shop else []
         raise CommandRefused(
             f"the customer already got money back ({' and '.join(found)}). If the earlier refund covered the same "
-            "goods, choose 'deduct' to subtract it from what the customer gets now. Otherwise, choose 'ignore' to "
-            "refund or replace the goods in full",
+            "goods, choose 'deduct' to subtract that refund from what the customer gets now. Otherwise, choose "
+            "'ignore' to refund or replace the goods in full",
             field="earlier_refunds",
         )
     return units if choice is EarlierRefunds.DEDUCT else Counter()
@@ -129,8 +129,8 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
     """A replacement order needs no check, because only its returns can compensate its units."""
     if not view.returns.link and (excess := quantities - _uncompensated(view)):
         raise CommandRefused(
-            f"some of these units are already refunded: {format_units(units_of(view, excess))}; choose "
-            "'deduct' to refund or replace only the other units",
+            f"some of these units are already refunded: {format_units(units_of(view, excess))}. Choose 'deduct' "
+            "to exclude those units from this refund or replacement",
             field="earlier_refunds",
         )
 
@@ -158,7 +158,11 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
     value = refunds.price(paid, units, shipping)
     if terms.fee > value:
-        raise CommandRefused(f"the fee must not exceed the refund of {format_money(_money(paid, value))}", field="fee")
+        raise CommandRefused(
+            f"the fee must not exceed the refund of {format_money(_money(paid, value))}, because the fee is "
+            "deducted from the refund",
+            field="fee",
+        )
     if terms.fee % placed.amount_step:
         raise CommandRefused(
             f"the payment gateway accepts only multiples of {format_money(_money(paid, placed.amount_step))}",
@@ -194,9 +198,9 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
         )
     if credit.amount.amount > (limit := refund_limit(paid) + non_gateway_refunds.refundable(paid)):
         raise CommandRefused(
-            f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of the "
-            "payment is left to refund. Either choose 'deduct' to subtract the order's earlier refunds from this "
-            "refund, or enter a fee to withhold the difference"
+            f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of "
+            "the payment is left to refund. Reduce this refund: either choose 'deduct' to subtract the order's "
+            "earlier refunds, or enter the excess amount as a fee"
         )
     return changes + refunds.approve_refund(
         paid,

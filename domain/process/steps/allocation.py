@@ -1,4 +1,4 @@
-"""The allocation step: split an order across warehouses, allocate stock and backorder the rest.
+"""The allocation step: split an order across warehouses, allocate stock and backorder out-of-stock units.
 
 Digital products need no stock, so the step marks them as delivered immediately.
 """

@@ -1,4 +1,4 @@
-"""Steps that cancel orders, close orders, and handle expired holds and payment authorizations."""
+"""Steps that cancel an order, close an order, and handle the expiry of an order hold or a payment authorization."""
 
 from collections.abc import Sequence
 

@@ -1,6 +1,6 @@
 """Build the request that buys a shipping label for a parcel.
 
-The worker later adds values from the settings, such as the warehouse's address.
+Before sending the request, the worker adds values from the settings, such as the warehouse's address.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,10 @@
-"""Let an operator resolve an external call whose outcome is unknown, or a parcel that is stuck in transit.
+"""Let an operator record an outcome that Orderwright cannot determine automatically.
 
-If the operator confirms that the call succeeded, this module records the same events as for a successful response.
-Otherwise it records that the call had no effect. The operator can then retry the call, with a new idempotency key, or
-cancel the order.
+This applies to external service calls with an unknown result, and to parcels that are stuck in transit.
+
+If the operator reports that a call succeeded, this module records the same events as for a successful response. If the
+operator reports that the call had no effect, this module records that report. In the second case, the operator can then
+cancel the order or retry the call. The retry uses a new idempotency key.
 """
 
 from typing import cast, get_args

@@ -1,4 +1,4 @@
-"""Build an external service's success response when an operator confirms manually that a call succeeded."""
+"""Build a substitute for an external service's missing response once an operator confirms that the call succeeded."""
 
 from orderwright.domain import outside
 from orderwright.domain.process.jobs import JobKey

@@ -1,4 +1,4 @@
-"""The steps that call the carrier: buy a label, hand over the parcel, and refund an unused label."""
+"""The steps that call the carrier: buy a label, hand over the parcel, and request a refund for an unused label."""
 
 from datetime import datetime, timedelta
 

@@ -1,7 +1,8 @@
 """The step that fetches the current status of an order's payments from the payment provider.
 
-This module also decides which other steps must wait for that status. If the order's payment changes while the request
-is in progress, the response may be outdated, so the worker discards it and asks again.
+This module also decides which other steps must wait for that status. If Orderwright records a change to the payment
+while the request is in progress, the provider's response may be outdated. The worker then discards the response and
+fetches the status again.
 """
 
 from datetime import timedelta

@@ -1,7 +1,7 @@
-"""The risk assessment, payment authorization, capture and void steps.
+"""The steps that assess an order's fraud risk and that authorize, capture and void its payment.
 
 The payment steps record an event before they call the payment gateway. On a retry, the worker first asks the gateway
-for the result of the earlier call. Zero amounts are never sent to the gateway, because it would reject them.
+for the result of the earlier call. The gateway rejects an amount of zero, so the steps skip the call for that amount.
 """
 
 from collections.abc import Sequence

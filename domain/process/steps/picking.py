@@ -1,7 +1,9 @@
-"""The steps that ask a warehouse to pick and ship a parcel, poll until it ships, or cancel that request.
+"""The steps that send a pick request to a warehouse, poll the request's status, and cancel the request.
+
+A pick request asks the warehouse to pick and ship one parcel.
 
 If the shop's own staff pick the parcel, these steps call no external service. Staff then report shipments and missing
-units manually, and this module records those reports too.
+units manually, and this module records those reports.
 """
 
 from collections.abc import Sequence

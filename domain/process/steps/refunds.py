@@ -1,7 +1,7 @@
 """Calculate and approve refunds, and pay them through the payment gateway.
 
-If a refund fails, its job goes to the dead-letter queue while the rest of the order continues. An operator then retries
-the refund or records that it was paid another way.
+If a refund fails, its job goes to the dead-letter queue while the order's other jobs continue. An operator then retries
+the refund or records that the customer was refunded another way.
 """
 
 from collections import Counter
@@ -75,9 +75,9 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
         limit = Money(amount=refund_limit(view), currency=placed.total.currency)
         raise CommandRefused(
-            f"cannot refund this amount: the maximum is {format_money(limit)}. The maximum excludes money that "
-            "the customer already got back and money paid for unshipped goods. To refund unshipped goods, "
-            "cancel them instead",
+            f"cannot refund this amount: the maximum is {format_money(limit)}. Money that the customer already "
+            "got back cannot be refunded again. Money paid for unshipped goods is refunded only when you cancel "
+            "those goods",
             field="amount",
         )
     command = payments.PromiseRefund(
@@ -108,8 +108,8 @@ def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
     if view.returns.link:
         raise CommandRefused(
             "this order is a free replacement and has no payment. To refund the customer, create a return for "
-            "this order, or use `parcels refund` if its parcel was lost or damaged. The refund comes from the "
-            f"payment of order {decode_id(view.paid_order_id())}"
+            "this order. If the parcel was lost or damaged, use `parcels refund` instead. In both cases, the "
+            f"refund comes from the payment of order {decode_id(view.paid_order_id())}"
         )
     if everything and view.returns.replaced(view.order_id):
         raise CommandRefused(
@@ -191,7 +191,9 @@ def refundable_shipping(view: OrderView) -> int:
     """Return the shipping cost that is not yet refunded. Raises `CommandRefused` if there is none."""
     refundable = require_placed(view).shipping.amount - _refunded_shipping(view)
     if not refundable:
-        raise CommandRefused("shipping was not charged or is already refunded", field="shipping")
+        raise CommandRefused(
+            "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"
+        )
     return refundable
 
 

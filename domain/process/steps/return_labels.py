@@ -1,4 +1,7 @@
-"""The step that buys a return shipping label, and asks the carrier to refund the label if the return is cancelled."""
+"""The step that buys the shipping label for a customer return.
+
+If the return is cancelled, the same step asks the carrier to refund the cost of the label.
+"""
 
 from orderwright.domain import outside, returns
 from orderwright.domain.process.jobs import JobKey

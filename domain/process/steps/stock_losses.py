@@ -1,7 +1,9 @@
 """Take allocated stock back from orders when loss or damage leaves a warehouse with too few units.
 
-The newest allocations are removed first, and those orders go through stock allocation again. A parcel keeps its stock
-if it may already have shipped: a call to the carrier is in progress, or an external warehouse is picking it.
+This module removes the newest allocations first. The affected orders then go through stock allocation again.
+
+Stock is never taken from a parcel that may already have shipped. A parcel may have shipped if a call to the carrier is
+in progress or if an external warehouse is picking the parcel.
 """
 
 from collections.abc import Collection

@@ -1,4 +1,8 @@
-"""The tracking step: follow a shipped parcel, and detect that an unshipped parcel's label was scanned or voided."""
+"""The tracking step: ask the carrier for the status of a parcel.
+
+For a shipped parcel, the step tracks the delivery. For a parcel that is not yet recorded as shipped, the step checks
+whether the label was scanned or voided.
+"""
 
 from datetime import timedelta
 

@@ -1,6 +1,7 @@
-"""Resolve parcels that shipped but are unpaid because the capture was rejected or the authorization lapsed.
+"""Let an operator resolve a parcel that was shipped but not paid for.
 
-An operator requests a new authorization, records a payment made elsewhere, or writes off the amount.
+This happens when the gateway rejects the capture or the payment authorization expires. The operator has three options:
+request a new authorization, record that the customer paid another way, or write off the amount.
 """
 
 from datetime import datetime

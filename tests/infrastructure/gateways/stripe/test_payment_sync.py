@@ -250,7 +250,7 @@ def test_collect_charges_only_the_difference_and_a_refund_covers_both_payments(s
 def test_credit_for_unshipped_goods_cannot_be_refunded(shop):
     capture(shop.account, shop.submit(shop.paid()))
     shop.notify()
-    with pytest.raises(CommandRefused, match="cancel them instead"):
+    with pytest.raises(CommandRefused, match="only when you cancel those goods"):
         shop.do(RefundOrder, amount=1)
 
 
