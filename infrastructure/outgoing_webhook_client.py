@@ -1,7 +1,8 @@
 """The HTTP client for outgoing webhooks, with protection against server-side request forgery (SSRF).
 
-The client resolves the host for each new connection, checks every address, and connects to an address that it checked.
-A DNS record that changes later therefore cannot direct a request into a private network.
+For each new connection, the client resolves the hostname and checks that every IP address is public or explicitly
+allowed. The client then connects to one of those addresses without a second DNS lookup. An attacker therefore cannot
+reach a private network by changing the DNS record after the check.
 """
 
 import socket
@@ -139,7 +140,7 @@ class HttpWebhookClient:
             if not _is_public(address):
                 raise CommandRefused(
                     f"{self._host} resolves to {address}, which is not a public address; "
-                    "to allow it, add it to the setting webhook_allowed_networks",
+                    "to allow this address, add it to the setting webhook_allowed_networks",
                     field="url",
                 )
             if not self._tls:

@@ -1,8 +1,10 @@
 """Connects to the current PostgreSQL primary, and rejects connections to a former primary after a failover.
 
-A former primary may still accept writes, which would be lost. A process can recognize a former primary only after it
-has connected to the new one. Operators must therefore also shut the former primary down or use synchronous replication.
-See docs/operations/postgres.md.
+A former primary may still accept writes. Those writes would be lost, because they never reach the new primary.
+
+This protection is incomplete: a process learns about a failover only when it first connects to the new primary. Until
+then, the process may still write to the former primary. To prevent such writes, operators must either shut down the
+former primary or use synchronous replication. See docs/operations/postgres.md.
 """
 
 import re

@@ -1,7 +1,8 @@
-"""Cache runtime settings on disk, so that processes can start and run while PostgreSQL or etcd cannot supply them.
+"""Cache runtime settings on disk, so that processes can start and run while the settings store is unavailable.
 
-Settings have a version number, and the cache never replaces a newer version with an older one. Restoring PostgreSQL or
-etcd from a backup therefore does not revert the settings. To allow the older settings, delete the cache file.
+The settings store is either PostgreSQL or etcd. Settings have a version number, and the cache never replaces a newer
+version with an older one. If you restore the store from a backup, processes therefore keep using the newer, cached
+settings. To use the settings from the backup instead, delete the cache file.
 """
 
 import fcntl

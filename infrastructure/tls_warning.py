@@ -1,6 +1,7 @@
-"""Log a warning, once per setting, if Orderwright connects to a remote server without verified TLS.
+"""Log a warning if a connection to a remote server does not use TLS with certificate verification.
 
-Local connections (Unix sockets, 127.0.0.1, ::1, localhost) cannot be intercepted on the network and cause no warning.
+The warning appears once for each affected connection setting, such as `database_url`. Local connections (Unix sockets,
+127.0.0.1, ::1, localhost) cause no warning, because their traffic never crosses the network.
 """
 
 from collections.abc import Iterable

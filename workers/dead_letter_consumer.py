@@ -1,8 +1,11 @@
 """Dead-letter consumer: move messages from the broker's dead-letter queue to the database.
 
-A message is acknowledged only after its body and headers are committed. If the database is unavailable, the message is
-requeued after a pause. A message that the broker redelivers after a crash is stored only once. The consumer also
-periodically deletes the temporary reply queues of clients that crashed while submitting orders.
+The consumer acknowledges a message only after saving the body and headers in the database. If the database is
+unavailable, the consumer waits and then returns the message to the queue. If the broker delivers a message again after
+a crash, the consumer does not store a duplicate.
+
+The consumer also periodically deletes abandoned reply queues. A client leaves such a temporary queue behind if it
+crashes while submitting orders.
 """
 
 import hashlib

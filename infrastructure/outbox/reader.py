@@ -1,7 +1,8 @@
 """Read new orders from the outbox table in the shop's database, and mark each one as accepted or rejected.
 
-Several processes can read the table at once, because each locks the rows that it is handling. PostgreSQL releases those
-locks if the process crashes, or if it freezes for 10 seconds.
+Several processes can read the table at once, because each process locks the rows that it is handling. If a process
+crashes, PostgreSQL releases the locks. PostgreSQL also releases them after the process has been unresponsive for 10
+seconds.
 """
 
 import json

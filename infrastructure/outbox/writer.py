@@ -1,7 +1,7 @@
 """Create, write and query the outbox table, in which the shop's application stores orders for Orderwright.
 
-These functions use the application's own database connection and never commit. An order is therefore submitted only if
-the application commits its transaction.
+These functions run inside the application's own database transaction and do not commit it. Orderwright therefore
+receives an order only if the application commits that transaction.
 """
 
 import json

@@ -1,6 +1,7 @@
-"""Stores which alerts have been emailed to operators, as one JSON document.
+"""Records which alerts have already been emailed to operators.
 
-Only one process at a time can write the document: the one that holds the lease (an expiring lock) for sending alerts.
+The record is one JSON document in PostgreSQL. To update the document, a process must hold the lease (an expiring lock)
+for sending alerts. Only one process holds that lease at a time.
 """
 
 from collections.abc import Callable

@@ -1,6 +1,7 @@
 """Creates, verifies and revokes the bearer tokens of the HTTP API.
 
-PostgreSQL stores only a token's SHA-256 hash. A token has 256 random bits, so it needs no slow password hash.
+PostgreSQL stores only a token's SHA-256 hash. A slow password hash such as bcrypt is unnecessary, because a token has
+256 random bits and cannot be guessed.
 """
 
 import re

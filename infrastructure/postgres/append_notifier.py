@@ -1,7 +1,7 @@
-"""Announces new events with LISTEN/NOTIFY, so that processes that follow the event log can sleep while idle.
+"""Uses PostgreSQL's LISTEN/NOTIFY to wake idle processes when new events are appended to the event log.
 
-Notifications can be lost, so listening processes also poll for new events. Behind a connection pooler, where LISTEN
-does not work, they rely on polling alone.
+A notification can be lost, so the processes also poll for new events. LISTEN does not work through a connection pooler,
+so a process that uses a pooler relies on polling alone.
 """
 
 import threading

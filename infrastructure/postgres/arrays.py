@@ -1,7 +1,8 @@
 """Encode Python lists as PostgreSQL integer[] and text[] query parameters, faster than psycopg does by default.
 
-psycopg's default encoding inspects every element and is three to seven times slower. It also chooses the array type
-from the largest integer, so one query could need several prepared statements.
+psycopg's default encoding inspects every element and is three to seven times slower. The default encoding also picks
+smallint[], integer[] or bigint[] depending on the values. Each of those types would need a separate prepared statement
+for the same query.
 """
 
 from struct import Struct, pack

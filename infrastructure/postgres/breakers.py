@@ -1,7 +1,8 @@
 """Circuit breaker state shared by all workers, stored as one PostgreSQL row per external service.
 
-An update succeeds only if no other worker has changed the row since it was read. The same transaction logs the state
-change and its reason. All times come from the database clock.
+A worker reads a row and then updates it. The update fails if another worker has changed the row in between. The
+transaction that changes a breaker's state also records the change and the reason in a history table. All timestamps
+come from the database clock.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,6 +1,7 @@
 """Finds a customer's orders by pseudonym (the opaque ID that is stored in place of the real customer ID).
 
-The query first waits for the `order_summary` read model to include the latest events.
+The lookup uses the `order_summary` read model. It first waits until that read model is up to date, so that the result
+includes recent orders.
 """
 
 import time

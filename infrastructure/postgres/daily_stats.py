@@ -1,6 +1,6 @@
-"""Computes order counts, payment totals and the backlog for the daily summary email.
+"""Computes the statistics for the daily summary email: order counts, payment totals and the size of the backlog.
 
-Reads no personal data.
+The queries read no personal data.
 """
 
 from collections import Counter, defaultdict

@@ -68,7 +68,8 @@ def validate_dsn(dsn: str, setting: str = "database_url") -> str:
         conninfo_to_dict(dsn)
     except psycopg.ProgrammingError:
         raise Misconfigured(
-            f"{setting} cannot be read: write postgresql://user:password@host/database, or key=value pairs"
+            f"{setting} is not a valid connection string: use either a URL such as "
+            "postgresql://user:password@host/database or key=value pairs such as `host=localhost dbname=shop`"
         ) from None
     warn_if_database_unverified(dsn, setting)
     return dsn

@@ -1,7 +1,8 @@
 """Stores dead letters (failed jobs and rejected broker messages) in PostgreSQL.
 
-A message can contain any customer's personal data, so each message is encrypted with its own key. Messages that earlier
-releases stored unencrypted remain readable.
+A rejected message may contain personal data, and Orderwright may not know which customer the data belongs to. This
+module therefore encrypts each message with a separate key instead of a customer's key. It can also read the unencrypted
+messages that earlier releases stored.
 """
 
 from base64 import b64decode, b64encode

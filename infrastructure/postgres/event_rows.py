@@ -1,6 +1,10 @@
-"""Converts events and job changes to PostgreSQL query parameters, and converts stored rows back to events.
+"""Converts between Python objects and the PostgreSQL rows of the event store.
 
-The parameters are binary arrays, which take 1 to 2 microseconds per row to send. Text would take 40 microseconds.
+For writes, this module turns new events and job queue updates into query parameters. For reads, it turns rows into
+events.
+
+The parameters are arrays in PostgreSQL's binary format, which takes 1 to 2 microseconds per row to send. The text
+format would take 40 microseconds per row.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence

@@ -1,7 +1,7 @@
 """Prevents a process from writing to PostgreSQL after it has lost its etcd lease (an expiring lock).
 
-Each new owner of a lease stores a higher number, the fencing token, in PostgreSQL. A transaction that presents an older
-token fails.
+A fencing token is a number that increases each time a lease gets a new owner. The new owner stores its token in
+PostgreSQL. Transactions of the previous owner then fail, because their token is lower than the stored token.
 """
 
 from datetime import timedelta

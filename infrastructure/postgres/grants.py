@@ -1,7 +1,9 @@
 """Grants each PostgreSQL role only the privileges that the Orderwright processes using that role need.
 
-This module lists the privileges per table and revokes all others. An administrator must create the roles first, because
-creating roles requires server-wide privileges that an application should not have.
+This module defines the required privileges for each table. It revokes any other privileges from the roles.
+
+An administrator must create the roles first. Orderwright does not create them, because that would require server-wide
+privileges, which an application should not have.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -125,7 +127,8 @@ def revoke(dsn: str, roles: Sequence[str]) -> None:
             )
         if ownership[0] in roles:
             raise Misconfigured(
-                f"{ownership[0]!r} owns the tables and needs its privileges: remove it from the list of roles to revoke"
+                f"{ownership[0]!r} owns the tables, so its privileges cannot be revoked: run the command again "
+                "without this role"
             )
         objects = sql.SQL(", ").join(map(sql.Identifier, [*_tables(connection), *SEQUENCES]))
         for role in roles:

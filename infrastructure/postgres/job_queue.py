@@ -1,4 +1,4 @@
-"""The job queue in PostgreSQL: claiming jobs, finding ready jobs and recovering jobs from dead workers.
+"""The PostgreSQL job queue. Finds ready jobs, lets workers claim them, and recovers the jobs of crashed workers.
 
 Once another worker has taken over a job, the database rejects any late write by the previous worker.
 """

@@ -1,7 +1,7 @@
 """Leases (locks that expire unless renewed) stored as PostgreSQL rows.
 
-A transaction that requires a lease checks the lease's row, so a process that has lost the lease cannot write. Expiry
-times use the database clock.
+When a write requires a lease, the write's transaction checks that the process still owns the lease. The write fails if
+the process has lost the lease. Expiry times use the database clock.
 """
 
 from collections.abc import Sequence

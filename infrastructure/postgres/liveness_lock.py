@@ -1,7 +1,10 @@
 """Detects dead worker processes, so that other workers can take over their jobs quickly.
 
-Each process holds a PostgreSQL advisory lock, which the server releases when the process's connection ends. A process
-that connects through a connection pooler cannot hold such a lock. It counts as dead once its heartbeat expires.
+Each worker process holds a PostgreSQL advisory lock. PostgreSQL releases the lock when the worker's connection ends, so
+a released lock indicates a dead worker.
+
+A worker that connects through a connection pooler cannot hold an advisory lock. Such a worker counts as dead when it
+has not recorded a heartbeat in time.
 """
 
 import select

@@ -1,6 +1,8 @@
-"""Loads the SQL migration files and computes their checksums, which reveal later edits.
+"""Loads the SQL migration files and computes their checksums.
 
-Files are named `NNNN_name.sql` and are applied in numerical order. A migration cannot be undone.
+A checksum shows whether a file was edited after the migration was applied.
+
+Files are named `NNNN_name.sql` and are applied in numerical order. There are no down (reverse) migrations.
 """
 
 import hashlib

@@ -1,8 +1,8 @@
 """Provides the PostgreSQL advisory lock that lets only one process apply schema migrations at a time.
 
-The process holds the lock and runs the migrations on the same connection, so it cannot keep migrating after it has lost
-the lock. It must connect directly to PostgreSQL, because the lock does not work through a transaction-mode connection
-pooler.
+The process uses one connection both to hold the lock and to run the migrations. If that connection breaks, the process
+loses the lock and the migrations stop too. The connection must go directly to PostgreSQL, because the lock does not
+work through a transaction-mode connection pooler.
 """
 
 import os

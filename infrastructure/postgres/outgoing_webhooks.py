@@ -1,4 +1,4 @@
-"""Store the endpoints and deliveries of outgoing webhooks in PostgreSQL."""
+"""PostgreSQL storage for outgoing webhooks: the registered endpoints and the status of each webhook delivery."""
 
 from collections.abc import Sequence
 from datetime import timedelta

@@ -1,7 +1,11 @@
-"""Installs PGMQ, a message queue inside PostgreSQL, from an SQL script. Needs no extension or superuser.
+"""Installs PGMQ, a message queue that runs inside PostgreSQL.
 
-The script comes from the `pgmq` Python package, at the version that kombu requires. The script cannot upgrade an
-existing installation. If PGMQ is already installed, Orderwright therefore only records its version.
+The installation runs a plain SQL script, so it needs neither a PostgreSQL extension nor superuser privileges. The
+script comes from the `pgmq` Python package. The kombu messaging library determines which version of that package is
+required.
+
+The script cannot upgrade PGMQ. If the database already has PGMQ, Orderwright skips the script and records the installed
+version.
 """
 
 from typing import Any

@@ -1,6 +1,7 @@
 """Stores runtime settings (those that can change without a restart) in PostgreSQL.
 
-Every change inserts a row with the next version number. If two changes race, only one succeeds.
+Every change inserts a row with the next version number. If two processes try to insert the same version, only one
+succeeds.
 """
 
 import json

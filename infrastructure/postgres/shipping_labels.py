@@ -1,4 +1,7 @@
-"""Stores encrypted shipping label files, and the shipment IDs from services such as EasyPost, in PostgreSQL."""
+"""Stores shipping label files in PostgreSQL in encrypted form.
+
+This module also stores the shipment IDs that shipping services such as EasyPost assign.
+"""
 
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.infrastructure.postgres.database import Database

@@ -1,7 +1,7 @@
-"""Reads stock events, and stores snapshots of stock levels, in PostgreSQL.
+"""Reads inventory events from PostgreSQL and caches the resulting stock levels as snapshots.
 
-Snapshots are only a cache. If their table is missing or inaccessible, Orderwright computes stock levels from all
-events.
+The snapshots are optional. If the snapshot table is missing or inaccessible, Orderwright computes stock levels by
+replaying all inventory events.
 """
 
 from collections.abc import Callable, Mapping, Sequence

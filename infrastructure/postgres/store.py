@@ -1,4 +1,7 @@
-"""The PostgreSQL event store. It includes the job queue, because both are updated in one transaction."""
+"""The PostgreSQL event store.
+
+The store also manages the job queue, because it must save an order's events and jobs in the same transaction.
+"""
 
 import threading
 import time

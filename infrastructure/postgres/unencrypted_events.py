@@ -1,4 +1,6 @@
-"""Finds events that earlier releases stored with plain-text personal data, and replaces them with encrypted ones.
+"""Replaces old events that contain unencrypted personal data with encrypted copies.
+
+Earlier releases of Orderwright stored personal data in plain text.
 
 Only the PostgreSQL role that owns the `events` table can replace events.
 """

@@ -1,7 +1,8 @@
-"""Computes the low-water mark: the event position at or below which no new event can appear.
+"""Computes the low-water mark: the position up to which the event log is complete and safe to read.
 
-Transactions can commit out of order, so event 11 may become visible before event 10. A process that reads the event log
-only up to the low-water mark never skips an event.
+Transactions can commit out of sequence, so event 11 may become visible before event 10. A reader that continued after
+event 11 would miss event 10. No new event can appear at or below the low-water mark, so a reader that stops there
+misses nothing.
 """
 
 from collections.abc import Set as AbstractSet

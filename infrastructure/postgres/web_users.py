@@ -1,4 +1,7 @@
-"""Stores dashboard users, sessions, login attempts and the personal data access log in PostgreSQL."""
+"""Stores the dashboard's users, sessions and login attempts in PostgreSQL.
+
+This module also records which users have accessed customers' personal data.
+"""
 
 from collections.abc import Sequence
 from datetime import datetime

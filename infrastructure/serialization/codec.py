@@ -1,10 +1,13 @@
-"""Encode events as JSON and decode them by stored type name and schema version.
+"""Encode events as JSON for storage, and decode stored events.
 
-Decoding is strict about types but ignores unknown fields, so an older release can read events with added fields. It
-converts older schema versions to the current one, and raises `UnknownEvent` for an unknown type name or version.
+Each stored event has a type name and a schema version. The decoder raises `UnknownEvent` if it does not recognize the
+name or the version. It converts events with an older schema version to the current version.
 
-Event constructors do not validate their arguments. The encoder therefore decodes its own output, so that an unreadable
-event is never stored.
+The decoder rejects a field value of the wrong type. It ignores unknown fields, so an older release can still read an
+event to which a newer release has added fields.
+
+Event constructors do not validate their arguments, so an event may contain an invalid value. The encoder detects such a
+value by decoding the JSON that it has just produced. This check keeps unreadable events out of the database.
 """
 
 import re

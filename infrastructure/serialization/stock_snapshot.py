@@ -1,7 +1,8 @@
 """Encode and decode stock snapshots as JSON.
 
-Increment `FORMAT` when you change the JSON layout or the way stock is computed from events. Orderwright ignores a
-snapshot with a different format number and rebuilds it from the events, so this module reads only the current format.
+Increment `FORMAT` after any change to the JSON layout or to the calculation of stock levels. Orderwright then ignores
+the existing snapshots and recomputes the stock levels from events. This module therefore never needs to decode an older
+format.
 """
 
 import orjson

@@ -1,6 +1,6 @@
-"""Upcasters that convert events stored under older schema versions to the current types.
+"""Upcasters: functions that convert a stored event from an older schema version to the current version.
 
-An older version without an upcaster is decoded directly as the current type.
+If an older version has no upcaster, the decoder loads the stored JSON directly into the current event class.
 """
 
 from collections.abc import Callable, Mapping

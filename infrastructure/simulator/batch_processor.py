@@ -1,10 +1,11 @@
 """Execute requests to the fake external services in batches, with one SQLite transaction per batch.
 
-Each response waits until its transaction is on disk, so batching lets many requests share one disk flush. This module
-also chooses which requests get a simulated fault.
+The simulator sends a response only after the transaction is on disk. With batching, many requests share one disk flush.
+This module also chooses which requests get a simulated fault.
 
-A request that repeats an idempotency key gets the stored response, or HTTP 409 if its body differs from the original.
-After the key expires, the request executes again, as it would at a real payment gateway.
+A repeated request with the same idempotency key and the same body gets the stored response. A request that reuses a key
+with a different body gets HTTP 409. A request with an expired key executes as a new request, as it would at a real
+payment gateway.
 """
 
 from collections import Counter, defaultdict

@@ -1,4 +1,4 @@
-"""Internal request and response types of the simulator of external services."""
+"""Request and response types that the fake external services use internally."""
 
 import json
 from collections.abc import Callable

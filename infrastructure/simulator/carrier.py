@@ -1,7 +1,7 @@
 """Fake shipping carrier that sells and refunds labels, accepts parcels and reports their tracking status.
 
-Handing a parcel to the carrier cannot be undone. Repeating it, even with a new idempotency key, returns the original
-pickup record.
+Once the carrier has picked up a parcel, the pickup cannot be canceled. A second pickup request for the same parcel
+returns the record of the first pickup, even if the request has a new idempotency key.
 """
 
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, LabelRefund

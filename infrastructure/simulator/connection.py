@@ -1,7 +1,8 @@
 """Handle HTTP/1.1 connections to the fake external services, and simulate network faults.
 
-The faults include dropped connections and responses that arrive byte by byte. Web frameworks cannot produce most of
-them, so this module uses asyncio directly, which is also several times faster.
+The faults include dropped connections and responses that arrive byte by byte. This module uses asyncio directly,
+because web frameworks cannot produce most of these faults. Plain asyncio is also several times faster than a web
+framework.
 """
 
 import asyncio

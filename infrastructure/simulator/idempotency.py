@@ -1,9 +1,10 @@
 """Store idempotency keys for the fake external services, so that a repeated request gets its original response.
 
-After a key expires, a request with that key executes again and gets a new row. The old row stays for auditing.
+If a request repeats an expired key, the service executes the request again and stores the response in a new database
+row. The service keeps the expired row for auditing.
 
-To imitate a slow operation, a fake service stores the result immediately but responds with "pending" until the
-simulated completion time. The key's lifetime counts from that time.
+To imitate a slow operation, the service stores the result immediately, with a completion time in the future. Until that
+time, the service responds with "pending". The key's time to live starts at the completion time.
 """
 
 from typing import NamedTuple

@@ -2,8 +2,8 @@
 
 WAL mode with `synchronous=FULL` makes commits survive a crash.
 
-One thread at a time uses the single connection. A lock file stops a second simulator process from using the same
-database, but other programs can still read it.
+The simulator has one database connection, which only one thread uses at a time. A lock file stops a second simulator
+process from using the same database. Other programs can still read the database.
 """
 
 import fcntl

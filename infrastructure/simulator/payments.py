@@ -1,4 +1,7 @@
-"""Fake payment gateway: expiring authorizations, partial captures, voids and refunds."""
+"""Fake payment gateway that authorizes, captures, voids and refunds payments.
+
+Authorizations expire after a time limit. A capture can be for less than the authorized amount.
+"""
 
 from orderwright.infrastructure.simulator.ledger import Row
 from orderwright.infrastructure.simulator.request_bodies import Authorization, Capture, Refund, Void

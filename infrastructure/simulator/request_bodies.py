@@ -1,6 +1,7 @@
-"""Request schemas of the fake external services. Types are strict, sizes are bounded and unknown fields are rejected.
+"""Schemas for the bodies of requests to the fake external services.
 
-Amounts are integers in minor units with an ISO 4217 currency code, as with most gateways.
+Validation rejects values of the wrong type, oversized values and unknown fields. As at most payment gateways, an amount
+of money is an integer in minor units (such as cents) plus an ISO 4217 currency code.
 """
 
 from typing import Annotated

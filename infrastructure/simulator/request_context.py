@@ -1,4 +1,4 @@
-"""The context and response types of operations in the fake external services."""
+"""Types for the request handlers of the fake external services: a handler's context and its response."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Fake fraud risk and email services."""
+"""Two fake external services: one scores an order's risk of fraud, and the other simulates sending email."""
 
 import json
 

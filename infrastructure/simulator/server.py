@@ -1,8 +1,10 @@
 """The HTTP server for the fake external services. It listens on the loopback interface by default.
 
-Requests that arrive together are executed as one batch, in one database transaction. New requests wait in the
-socket buffers until that transaction commits, so the server needs no threads or locks. It records a heartbeat every
-second, which tells the `orderwright health` command that it is alive.
+The server executes requests that arrive together as one batch, in one database transaction. It reads no further
+requests from its sockets until that transaction commits, so it needs no threads or locks.
+
+The server records a heartbeat every second. The `orderwright health` command reads the heartbeat to check that the
+server is running.
 """
 
 import asyncio

@@ -1,7 +1,8 @@
 """Settings of the fake external services: rejection rates, latency and injected faults, all changeable at run time.
 
-Each random outcome is computed from a hash of the seed and the request. With the same seed, an order therefore always
-gets the same outcome, regardless of the sequence of requests or the number of processes.
+The simulator derives each random outcome, such as a declined payment, from a hash of the random seed and the request.
+The same seed therefore always gives a customer's order the same outcome. Neither the sequence of requests nor the
+number of processes affects the outcome.
 """
 
 from hashlib import blake2b

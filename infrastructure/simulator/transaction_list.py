@@ -1,7 +1,8 @@
 """The fake payment gateway's paginated transaction list, used for reconciliation.
 
-The list contains all authorizations, followed by the captures, voids and refunds. A pagination cursor such as
-`capture:42` requests the captures after database row 42. Rows are append-only, so a cursor stays valid.
+The list is grouped by transaction type: first authorizations, then captures, then voids, then refunds. The pagination
+cursor `capture:42` means that the next page starts after the capture with row ID 42. The gateway only ever appends
+rows, so a cursor stays valid.
 """
 
 import re

@@ -1,7 +1,8 @@
 """Fake warehouse that accepts and cancels picking requests, reports missing items and ships parcels.
 
-The warehouse chooses a parcel's shipping time when it accepts the picking request, but it has no background timer. The
-first request about the parcel after that time marks it as shipped, backdated to the chosen time.
+When the warehouse accepts a picking request, it schedules a time to ship the parcel. No background timer runs. Instead,
+the warehouse checks the clock whenever it receives a request about the parcel. If the scheduled time has passed, the
+warehouse records that the parcel shipped at the scheduled time.
 """
 
 import json

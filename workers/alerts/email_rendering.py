@@ -1,4 +1,7 @@
-"""Render alert emails and daily summaries: a short subject, then each alert with the command that fixes it."""
+"""Render the alert emails and daily summary emails for operators.
+
+Each email has a short subject line. The body lists each problem and the command that fixes the problem.
+"""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

@@ -1,4 +1,7 @@
-"""Select the health check findings that raise an alert: all failures, and warnings that need an operator."""
+"""Decide which health check results raise an alert.
+
+A failure always raises an alert. A warning raises an alert only if an operator needs to act.
+"""
 
 from collections.abc import Iterable, Mapping
 

@@ -1,4 +1,4 @@
-"""Find problems to alert operators about by running the `orderwright doctor` health checks and checking disk space."""
+"""Run the `orderwright doctor` health checks and a disk space check to find problems that need an alert."""
 
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress

@@ -1,10 +1,11 @@
 """Alert deduplication and throttling: pure functions that decide when to send an email and what it reports.
 
-New alerts are combined into one email. An alert that stays active is repeated only in the daily summary email. Once its
-health check has passed for a while, the next email reports it as resolved. An alert that keeps returning is reported at
-most once an hour.
+One email reports all new alerts together. After that, only the daily summary email reminds operators of alerts that are
+still active. An alert is resolved once its health check has kept passing for a set period. The next email mentions the
+resolution. If a problem repeatedly disappears and comes back, operators are alerted at most once an hour.
 
-There is one alert per health check, so a second order with the same problem does not trigger another email.
+An alert belongs to a health check, not to an individual order. While an alert is active, further orders with the same
+problem trigger no additional email.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,11 +1,11 @@
 """The worker that emails alerts to operators.
 
-If several instances run, a lease elects one leader to run the health checks and send email. During a database outage
-the last leader continues, so that it can report the outage.
+If several alert workers run, only the one that holds a lease (an expiring lock) runs the health checks and sends email.
+During a database outage, the worker that last held the lease keeps working, so that it can report the outage.
 
-The worker records an email as sent after the mail server accepts it. After a crash between those two actions, it sends
-the email again with the same Message-ID. If the mail server is unavailable, the worker retries after the next round of
-health checks.
+The worker first sends an email and then records it as sent. If the worker crashes in between, it later sends the email
+again with the same Message-ID. If the mail server is unavailable, the worker retries after the next round of health
+checks.
 """
 
 import threading

@@ -1,8 +1,10 @@
 """Process the incoming webhooks that the web server has saved in the database.
 
-When a webhook arrives, the affected order's scheduled jobs run immediately instead of at their scheduled time. A
-payment webhook also schedules a job that fetches the payment's status from the payment provider. These jobs ask the
-external service for its current state, so duplicate, late or out-of-order webhooks are harmless.
+For each webhook, this module finds the affected order and reschedules that order's waiting jobs to run immediately. For
+a payment webhook, it also adds a job that fetches the payment's status from the payment provider.
+
+The jobs get the current status from the external service, not from the webhook's content. It is therefore harmless if
+webhooks arrive twice, late or in the wrong sequence.
 """
 
 from collections.abc import Callable, Sequence

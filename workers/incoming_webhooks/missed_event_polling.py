@@ -1,7 +1,7 @@
 """Poll the payment provider's API (Stripe) for events whose webhooks never arrived.
 
-Each event is saved in the same database table as incoming webhooks and is processed in the same way. Orders are
-therefore still updated if a webhook is lost or the shop has not set up webhooks.
+This module saves each fetched event in the table of incoming webhooks, and Orderwright then processes the event like a
+webhook. Orders therefore receive payment updates even if a webhook is lost or the shop has not set up webhooks.
 """
 
 from collections.abc import Callable, Iterable

@@ -1,11 +1,14 @@
-"""Consume orders published to the `ow_orders` queue, so that clients in any language can submit them.
+"""Receive new orders from the broker queue `ow_orders`, to which clients in any programming language can publish.
 
-A message holds one JSON order or up to 100 as JSON Lines; its content type is ignored. If the message has a `reply_to`
-queue, the consumer replies with each order's outcome. It acknowledges the message last, so after a crash the broker
-redelivers it and orders already stored are skipped.
+A message body is either one order as JSON or up to 100 orders as JSON Lines. The consumer ignores the content type
+header. If the message names a `reply_to` queue, the consumer sends each order's outcome to that queue.
 
-Unreadable messages are stored as dead letters, as are rejected orders without a reply queue. Payment card numbers in
-them are masked.
+The consumer acknowledges a message only after storing the orders and replying. If the consumer crashes earlier, the
+broker delivers the message again. The consumer then skips the orders that it has already stored.
+
+If the consumer cannot parse a message, it stores the message as a dead letter for an operator to review. It also stores
+a rejected order as a dead letter if there is no `reply_to` queue to report the rejection to. The consumer masks payment
+card numbers in these dead letters.
 """
 
 import json

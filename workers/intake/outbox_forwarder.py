@@ -1,8 +1,8 @@
 """Forward submitted orders from the outbox table in the shop's own database to the event store.
 
-One transaction cannot span both databases. The forwarder therefore stores each order first and then marks its outbox
-row as processed. A rejected order is stored in the dead-letter queue instead. These writes are idempotent, so the
-forwarder can safely repeat them after a crash.
+The outbox and the event store are in separate databases, so one transaction cannot update both. The forwarder first
+saves a valid order in the event store, or a rejected order in the dead-letter queue. In both cases, it then marks the
+outbox row as processed. These writes are idempotent, so the forwarder can safely repeat them after a crash.
 """
 
 import threading

@@ -1,11 +1,14 @@
 """Send replies to clients that submit orders through the broker.
 
-A message is acknowledged only after its reply, so a crash in between can cause a duplicate reply. A reply that cannot
-be sent is dropped once the client has timed out. The order stays stored; a client that resubmits it is told that it is
-a duplicate.
+This module first sends the reply and then acknowledges the client's message. After a crash between those steps, the
+client may receive the reply twice.
 
-`reply_to` is untrusted. It must name an existing queue that is not one of the pipeline's own; otherwise a sender could
-create queues or inject messages into the pipeline.
+If sending fails, this module retries for as long as a client waits by default, and then discards the reply. An accepted
+order remains stored. If the client submits that order again, the new reply reports a duplicate order.
+
+The client names the reply queue in `reply_to`, which is untrusted input. The queue must already exist, so that a client
+cannot make Orderwright create queues. The queue must not be one of Orderwright's internal queues, so that a client
+cannot inject messages there.
 """
 
 import threading

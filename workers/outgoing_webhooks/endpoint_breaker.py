@@ -1,6 +1,7 @@
 """A circuit breaker that pauses outgoing webhooks to an endpoint that keeps failing.
 
-Only one process at a time sends to an endpoint, so that process keeps the breaker's state in memory.
+The breaker keeps its state in memory. Processes do not need to share that state, because only one process at a time
+sends webhooks to a given endpoint.
 """
 
 import time

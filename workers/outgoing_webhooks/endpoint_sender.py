@@ -1,7 +1,8 @@
-"""Queue and send the outgoing webhooks of one endpoint.
+"""Queue and send the outgoing webhooks for one endpoint.
 
-The sender reads new events and queues a webhook in the database for each event that the endpoint subscribes to.
-Webhooks about the same order are sent in sequence. A failing webhook delays only the later webhooks about that order.
+The sender reads new events and queues a webhook in the database for each event that the endpoint subscribes to. It
+sends webhooks with the same order ID one at a time, oldest first. If a webhook fails, later webhooks with that order ID
+wait. Webhooks for other orders do not wait for the failed webhook.
 """
 
 import time

@@ -1,8 +1,8 @@
 """The main loop of `orderwright webhook-sender`, the process that sends outgoing webhooks.
 
-Each webhook endpoint has its own thread, so a slow endpoint cannot delay another. The thread holds a lease (a lock that
-expires) on its endpoint, so another process can take over after a crash. If no endpoints are configured, the process
-does not read the event log.
+The process runs one thread per webhook endpoint, so a slow endpoint cannot delay the other endpoints. Each thread holds
+a lease (an expiring lock) on its endpoint. If the process crashes, the leases expire and another process can take over
+the endpoints. If no endpoints are configured, the process does not read the event log.
 """
 
 import time

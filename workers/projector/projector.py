@@ -1,10 +1,12 @@
 """The projector loop, which applies new events to the read models.
 
-The loop sleeps after each batch for as long as the batch took, so it uses at most half a CPU core unless it is behind.
-It polls less often when idle. Each batch is one transaction, so a lost database connection only causes a delay.
+After each batch of events, the loop sleeps for as long as the batch took. This pause limits the loop to half a CPU
+core. The loop skips the pause while it has a backlog of events. When no events arrive, it polls less often.
 
-Several projectors can run. They use leases to divide the read model partitions evenly, and a projector that has lost
-its lease cannot commit.
+Each batch is one transaction. If the database connection breaks, the loop retries the batch and loses no data.
+
+Several projector processes can run at once. They divide the read model partitions evenly by taking a lease (an expiring
+lock) on each partition. A projector that has lost a partition's lease cannot write to that partition.
 """
 
 import time

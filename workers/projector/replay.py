@@ -1,7 +1,7 @@
-"""Rebuild read models by replaying all events, with progress and cancellation callbacks.
+"""Rebuild read models by replaying all events. Callbacks let the caller show progress or cancel the rebuild.
 
-Queries use the old tables until the new ones are complete, so it is safe to cancel or kill a rebuild. A rebuild only
-writes tables; it never repeats a payment or an email.
+Queries use the old tables until the new ones are complete, so it is safe to cancel or kill a rebuild. Replaying events
+only writes to database tables. It never charges a customer or sends an email.
 """
 
 from collections.abc import Callable, Sequence

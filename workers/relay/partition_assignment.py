@@ -1,7 +1,8 @@
 """Divide the job queue among relays, the background processes that notify workers of due jobs.
 
 The queue is split into partitions. A relay owns a partition while it holds that partition's lease (a lock that
-expires). An additional lease selects the relay that requeues the jobs of crashed workers.
+expires). One relay also has the task of requeuing the jobs of crashed workers. A separate lease determines which relay
+has that task.
 """
 
 from collections.abc import Callable, Sequence

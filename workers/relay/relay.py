@@ -1,11 +1,13 @@
 """The relay loop: poll the job queue, notify workers of due jobs, and requeue the jobs of crashed workers.
 
-The relay sends a broker message for each due job that no worker has claimed, such as a retry or a job whose first
-message was lost. It skips a job type that is paused, is blocked by a circuit breaker, or already has a backlog of
-messages.
+The relay notifies workers through the message broker of each job that is due and unclaimed. Typically, the job is a
+retry, or an earlier notification was lost.
 
-It polls four times a second while jobs are due or running, and less often when idle. Several relays can run; they
-divide the jobs by a hash of the order ID.
+The relay sends no notifications for a job type in three cases: an operator has paused the job type, a circuit breaker
+blocks it, or its broker queue already has a backlog.
+
+The relay polls four times a second while any job is due or running. Otherwise, it polls less often. Several relays can
+run at once. A hash of the order ID determines which relay handles a job.
 """
 
 import threading

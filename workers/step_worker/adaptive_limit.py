@@ -1,7 +1,8 @@
 """Adjust how many concurrent calls a worker makes to an external service, based on the service's responses.
 
-The limit rises while calls are waiting and the service responds quickly. It falls when the service slows down, fails or
-reports a rate limit. This module only computes the limit; it performs no I/O and reads no clock.
+The concurrency limit rises when the service responds quickly and more calls are waiting to start. The limit falls when
+the service slows down, fails or rejects calls because of rate limiting. This module only computes the limit; it
+performs no I/O and reads no clock.
 """
 
 from collections import Counter, defaultdict

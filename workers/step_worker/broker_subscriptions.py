@@ -1,8 +1,11 @@
-"""Pause and resume a worker's broker subscriptions according to the steps that it can currently execute.
+"""Unsubscribe a worker from the broker queues of paused or restricted steps, and subscribe again afterwards.
 
-Each order processing step has a broker queue whose messages announce ready jobs. The worker stops consuming that queue
-while an operator has paused the step. It also stops while a rate limit or circuit breaker restricts the step's external
-service; it then polls the database for as many jobs as the restriction allows.
+Each step of order processing, such as capturing a payment, has a broker queue that notifies workers of ready jobs. The
+worker unsubscribes from a step's queue in two cases:
+
+- An operator has paused the step.
+- A rate limit or circuit breaker restricts calls to the external service that the step uses. In this case, the worker
+  polls the database instead and claims only as many jobs as the restriction allows.
 """
 
 from collections.abc import Callable, Iterable

@@ -1,7 +1,8 @@
 """Limit the jobs in progress per external service, so that one slow service cannot use all of a worker's capacity.
 
-This is the bulkhead pattern. Each service may use up to two thirds of the capacity that other services are not using,
-so some capacity remains for the others.
+This is the bulkhead pattern. A worker has a fixed number of job slots. The jobs for one service may fill at most two
+thirds of the slots that other services are not using. For example, if other services use 10 of 100 slots, the service
+may use 60 of the remaining 90.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Resize the pool of threads or greenlets that call an external service, based on its latency and errors."""
+"""Resize the pool of threads or greenlets that call an external service, based on the service's latency and errors."""
 
 import threading
 import time

@@ -1,7 +1,7 @@
-"""Bounded thread and greenlet pools for calls to one external service.
+"""Size-limited pools of threads or greenlets. Each pool makes the calls to one external service.
 
-Each pool member (a `Caller`) makes one call at a time. `ThreadCallPool` keeps idle threads waiting. `GreenletCallPool`
-starts greenlets on demand, and they exit when the queue is empty.
+Each thread or greenlet (a `Caller`) makes one call at a time. `ThreadCallPool` keeps idle threads alive for later
+calls. `GreenletCallPool` starts greenlets on demand, and each greenlet exits when no more calls are queued.
 """
 
 import threading

@@ -1,8 +1,9 @@
 """Track in memory the jobs that a worker has claimed and not yet finished.
 
-For each order, this module also queues the work that the worker must handle next, such as jobs to start and responses
-from external services. If the database shows a job as claimed by this worker but it is not tracked here, the worker is
-not executing it and can safely return it to the job queue.
+This module also keeps a queue of pending work for each order: jobs to start and service responses to process.
+
+This module tracks every job that the worker is executing. The database may list additional jobs as claimed by the
+worker. The worker is not executing those jobs, so it can safely return them to the database's job queue.
 """
 
 from collections import Counter

@@ -1,6 +1,6 @@
-"""Dependencies injected into the worker loop, including all I/O, time and randomness.
+"""The injected dependencies through which the worker loop performs I/O, reads the time and gets random numbers.
 
-This lets the same loop run in production and in a single-threaded simulation with a fake clock.
+Tests can replace these dependencies to run the production loop in a single-threaded simulation with a fake clock.
 """
 
 import time

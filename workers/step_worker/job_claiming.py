@@ -1,11 +1,14 @@
-"""Claim jobs from the database job queue, by polling and when a broker message announces that jobs are ready.
+"""Claim jobs for a worker from the job queue in the database.
 
-The worker acknowledges the message after claiming the jobs. If it stays busy for too long, it acknowledges without
-claiming, because the broker could otherwise redeliver and eventually dead-letter the message. Unclaimed jobs are
-announced again later.
+The worker polls for ready jobs and also receives job notifications from the broker. Normally, the worker claims the
+jobs and then acknowledges the notification.
 
-The worker skips jobs for an external service if it already has too many jobs in progress for that service. If a rate
-limit or circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
+If the worker has no free capacity for a long time, it acknowledges the notification without claiming the jobs.
+Otherwise, the broker could redeliver the notification and eventually move it to the dead-letter queue. The unclaimed
+jobs stay in the database, and workers get a new notification later.
+
+When the worker has too many jobs in progress for one external service, it claims no more jobs for that service. If a
+rate limit or circuit breaker restricts a service, the worker claims only the permitted number of jobs, oldest first.
 """
 
 from collections import Counter, deque

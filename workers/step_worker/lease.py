@@ -1,7 +1,7 @@
 """Acquire and renew a worker's lease, which is its time-limited ownership of the jobs that it has claimed.
 
-A background thread renews the lease. If renewal fails for a full lease duration, the worker must assume that other
-workers have taken over its jobs.
+A background thread renews the lease. If renewals keep failing until the lease expires, the worker must assume that
+other workers have taken over its jobs.
 """
 
 import threading

@@ -1,18 +1,23 @@
 """The step worker's main loop: claim jobs, run the business rules, store the events and call external services.
 
-The loop starts no threads and waits for messages only as long as the given timeout. The clock, randomness and external
-calls are injected, so it also runs in a single-threaded simulation.
+The loop starts no threads. When it waits for messages, the caller sets the timeout. The caller also supplies the clock,
+the random numbers and the access to external services. Tests can therefore run the loop in a single-threaded
+simulation.
 
-Failure handling:
+The loop handles failures as follows:
 
-- Database unavailable: keep all queued work, clear cached state and raise `StoreUnavailable` so that the caller
-  retries.
-- Version conflict: reload the order and run the business rules again, a limited number of times.
-- Another worker has taken over one of an order's jobs: release that order's remaining jobs.
-- The worker's lease on its jobs has expired: discard all in-memory state and continue from the database.
-- Processing one order raises an exception: retry or dead-letter that order's jobs, and continue with the others.
-- A database response is lost: the worker may have claimed jobs without knowing it, so it releases any claimed job that
-  it is not executing. It also does this periodically.
+- If the database is unavailable, the loop keeps its queued work and clears its cache. It then raises
+  `StoreUnavailable`, so that the caller retries.
+- If another process has changed an order concurrently, the loop reloads the order and runs the business rules again.
+  The number of attempts is limited.
+- If another worker has taken over a job, the loop returns its other jobs for the same order to the job queue.
+- If the worker's lease (its time-limited claim on its jobs) has expired, the loop discards all in-memory state and
+  reloads from the database.
+- If processing an order raises an exception, the loop retries that order's jobs or moves them to the dead-letter
+  queue. Other orders are not affected.
+- If a database response is lost, the worker may have claimed jobs without knowing it. The loop therefore finds jobs
+  that the worker has claimed but is not executing, and returns them to the job queue. This cleanup also runs
+  periodically.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,8 @@
-"""The step worker's in-memory queue of job notifications from the broker and responses from external services.
+"""The in-memory queue that passes messages to a worker's main loop.
 
-A read returns what is queued, up to a limit, and never waits for a batch to fill. Batches therefore grow under load
-without adding latency when the worker is idle.
+A message is either a job notification from the broker or a response from an external service. Each read returns the
+messages that are already queued, up to a maximum batch size. A read does not wait for a full batch. A busy worker
+therefore gets large batches, and an idle worker gets each message immediately.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,7 +1,9 @@
-"""Run jobs that may have crashed a worker one at a time, so that another crash interrupts no other job.
+"""Isolate jobs that are suspected of having crashed a worker.
 
-The worker first finishes its jobs in progress and then spends a short period on the suspected jobs. Afterwards it
-returns to normal jobs for a longer period, so that both kinds of jobs make progress.
+The worker runs each suspected job alone. If the job crashes the worker again, no other job is interrupted.
+
+The worker alternates between short periods for suspected jobs and longer periods for normal jobs, so that neither kind
+waits forever. Before it starts a suspected job, the worker finishes all jobs in progress.
 """
 
 from collections.abc import Sequence

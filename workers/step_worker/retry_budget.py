@@ -1,8 +1,9 @@
 """Retry budget that prevents retry storms by limiting retries to a fraction of the calls to each service.
 
-When many calls fail at once, retries on top of the normal load can keep a service from recovering. Each worker limits
-its retries to a fraction of the calls that it made in the last minute, plus a fixed number for low-traffic periods. It
-postpones retries above that limit.
+When many calls fail at once, retries on top of the normal load can keep a service from recovering. Each worker
+therefore has a retry budget: a percentage of the calls that it made in the last minute, plus a fixed allowance. The
+fixed allowance permits some retries even when traffic is low. When the budget is used up, the worker postpones further
+retries.
 """
 
 from collections import defaultdict, deque

@@ -1,6 +1,6 @@
-"""Record in the database which external services have reached this worker's limit on concurrent calls.
+"""Record in the database when a worker is making the maximum number of concurrent calls to an external service.
 
-`orderwright doctor` and the dashboard use these records to show what limits throughput.
+`orderwright doctor` and the dashboard use these records to show which service is the bottleneck.
 """
 
 from collections.abc import Callable, Sequence

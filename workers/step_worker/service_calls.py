@@ -1,12 +1,14 @@
-"""Execute calls to external services concurrently, with one bounded pool per service.
+"""Call external services concurrently, using a separate pool of threads or greenlets for each service.
 
-A slow service can exhaust only its own pool. The circuit breaker is checked before each call and updated afterwards.
-Responses and errors go to the worker's in-memory queue as they arrive. Fake services that run in the same process never
-block, so they are called directly to avoid the overhead of a pool.
+Each pool has a size limit, so a slow service cannot block calls to other services. This module checks the service's
+circuit breaker before each call and reports the result to the breaker afterwards. It puts each response or error in the
+worker's in-memory queue. In-process fake services never block, so this module calls them without a pool.
 
-Each service client has its own timeout. As a fallback, this module abandons a call that runs too long: the call fails
-with `OutcomeUnknown`, its thread or greenlet is replaced, and a late response is discarded. If too many calls to one
-service hang, or one greenlet blocks all others, the process exits so that it can be restarted.
+Each service client enforces its own timeout. If that timeout fails to end a call, this module stops waiting and reports
+`OutcomeUnknown`. It replaces the stuck thread or greenlet and ignores any later response to that call.
+
+The worker process exits, so that it can be restarted, in two cases: too many calls to one service are stuck, or one
+greenlet prevents all other greenlets from running.
 """
 
 import time

@@ -1,4 +1,4 @@
-"""Settings and activity counters of a step worker."""
+"""Defines a step worker's settings and the counters that track its activity. A step worker executes order jobs."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,10 @@
-"""Send job notifications for nonexistent orders to the dead-letter queue, so that an operator can trace the sender.
+"""Detect job notifications that refer to a nonexistent order.
 
-When a broker message announces a job that the worker cannot find, a background thread checks whether the order exists.
-The check is only diagnostic, so the thread skips messages when it is overloaded.
+When a broker message announces a job that the worker cannot find, a background thread looks up the job's order. If the
+order does not exist, the thread sends the message to the dead-letter queue. An operator can then investigate where the
+message came from.
+
+Order processing does not depend on this check, so the thread skips messages when it cannot keep up.
 """
 
 import threading

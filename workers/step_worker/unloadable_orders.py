@@ -1,7 +1,8 @@
-"""Handle the jobs of an order whose events cause an error or a worker crash when they are loaded.
+"""Handle the jobs of an order that cannot be loaded, because reading its events fails or crashes the worker.
 
-Each job is either retried later or moved to the dead-letter queue. In the second case, a `StepFailed` event is also
-stored if possible. That event blocks the order until an operator acts, for example with `orderwright dlq retry`.
+The worker either schedules each job for a retry or moves the job to the dead-letter queue. For a job in the dead-letter
+queue, the worker also tries to store a `StepFailed` event. That event stops the processing of the order until an
+operator intervenes, for example by running `orderwright dlq retry`.
 """
 
 from collections.abc import Iterable

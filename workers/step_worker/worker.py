@@ -1,9 +1,10 @@
-"""The step worker's threads, watchdog and graceful shutdown.
+"""Starts a step worker's threads, monitors them and shuts them down gracefully.
 
-One thread runs the main loop, and the other threads pass it messages through an in-memory queue. The watchdog enforces
-the shutdown grace period even if the database hangs, and ends the process if a thread dies or the loop is stuck. A
-partly failed worker would otherwise keep renewing the lease on jobs that it cannot finish. After the process exits,
-other workers take over those jobs.
+One thread runs the main loop. The other threads send messages to the loop through an in-memory queue.
+
+A watchdog ends the process if a thread dies or the main loop is stuck. Without the watchdog, the broken worker would
+keep renewing its claim on jobs that it cannot finish. The watchdog also ends the process if a shutdown exceeds the
+grace period, for example because the database hangs. After the process exits, other workers take over its jobs.
 """
 
 import sys

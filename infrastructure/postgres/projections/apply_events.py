@@ -1,7 +1,10 @@
 """Applies a batch of events to a projection, stopping at the first event that cannot be applied.
 
-If the batch fails, this module rolls it back and retries each half until it finds the failing event. The events before
-that one stay applied. A temporary error, such as a lost connection, is raised instead, so that the caller can retry.
+If a batch fails, this module rolls the batch back and uses bisection to find the failing event. It applies all events
+that precede the failing event.
+
+A temporary error, such as a lost connection, does not start this search. This module raises the error, so that the
+caller can retry the batch.
 """
 
 from collections.abc import Sequence

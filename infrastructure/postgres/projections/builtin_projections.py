@@ -1,4 +1,4 @@
-"""Lists the built-in projections, and defines those for order summaries and stock levels.
+"""Lists all built-in projections and implements two of them: order summaries and stock levels.
 
 For each batch of events, these two projections load the affected rows, update them in memory and save them in bulk.
 """

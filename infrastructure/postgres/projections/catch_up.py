@@ -1,7 +1,8 @@
 """Applies the next batch of events to a read model.
 
-A read model can be split into partitions that advance through the event log independently. This module first advances
-the partitions that are behind. Once they have caught up, one read of the event log serves all partitions.
+A read model can be split into partitions that advance through the event log independently. This module first updates
+the partitions that lag behind the others. Once all partitions are at the same event, it reads each new batch only once
+and applies the batch to all of them.
 """
 
 from collections.abc import Iterable, Mapping, MutableMapping

@@ -1,7 +1,7 @@
 """Stores checkpoints, which record how far each read model has processed the event log.
 
-A read model that is split into partitions has one checkpoint per partition. A checkpoint is locked and updated in the
-same transaction as the read model's rows.
+A read model that is split into partitions has one checkpoint per partition. The transaction that updates the read
+model's rows also locks and updates the checkpoint.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,7 @@
-"""Compares a projection's rebuilt tables with the tables in use, to preview the changes before switching.
+"""Compares a projection's rebuilt tables with its live tables, so that an operator can review the differences.
 
-The comparison first brings the rebuilt tables up to the same event as the tables in use. It runs in a database
-snapshot, so it does not block updates.
+This module first applies events to the rebuilt tables until both sets of tables reflect the same events. The comparison
+reads a database snapshot, so it does not block updates to the live tables.
 """
 
 from dataclasses import dataclass

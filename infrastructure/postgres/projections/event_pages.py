@@ -1,4 +1,7 @@
-"""Reads the event log in batches for projections, decoding each batch once for all projections that need it."""
+"""Reads the event log in batches for projections.
+
+Each batch is decoded only once, and the projections share the decoded events.
+"""
 
 from collections.abc import Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor

@@ -1,4 +1,4 @@
-"""Creates the tables of a newly registered user-defined projection, and drops the tables of a removed one."""
+"""Creates a custom projection's tables when a user adds the projection, and drops them when a user removes it."""
 
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, Misconfigured

@@ -1,7 +1,8 @@
-"""Builds the SQL for filtered order lists, choosing an index for each combination of filters.
+"""Builds the SQL query that lists the orders matching a set of filters.
 
-PostgreSQL's query planner may scan the orders from newest to oldest, which is slow if only old orders match. This
-module therefore picks the index of the most selective filter itself. See `queries/order_list.sql`.
+By default, PostgreSQL's query planner may scan all orders from newest to oldest, which is slow if only old orders
+match. This module therefore writes the query so that PostgreSQL uses the index of the most selective filter. See
+`queries/order_list.sql`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Maintains the read model that lists unresolved order problems for an operator to review."""
+"""Maintains the read model that lists each order's unresolved problems, so that an operator can review them."""
 
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,8 @@
 """Changes the number of partitions into which a read model is split for parallel updates.
 
-The change is immediate if all partitions have processed the event log up to the same event. Otherwise this module
-stores the requested number. The processes that update the read model apply it once all partitions reach the same event.
+The change is immediate if all partitions have processed the event log up to the same event. Otherwise, this module
+saves the new partition count as a pending change. The processes that update the read model switch to the new count once
+all partitions have reached the same event.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,7 @@
-"""Reports the progress and state of each projection, and lets callers wait until one has processed a given event."""
+"""Reports the progress and state of each projection.
+
+A caller can also wait until a projection has processed a given event.
+"""
 
 import time
 from collections.abc import Iterable

@@ -1,4 +1,7 @@
-"""Read model queries for the CLI and the dashboard. Lists use a limit and keyset pagination."""
+"""Queries that the CLI and the dashboard run against the read models.
+
+Queries for lists return a limited number of rows at a time and use keyset pagination.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,7 @@
-"""Rebuilds read models from the first event while their current tables keep serving queries.
+"""Rebuilds read models by replaying the whole event log, without interrupting queries.
 
-The rebuild fills a second set of tables and then switches to them. An interrupted rebuild resumes where it stopped,
-unless the projection's code has changed.
+The rebuild fills a second set of tables, which then replaces the live tables. An interrupted rebuild normally resumes
+where it stopped. If the projection's code has changed since the interruption, the rebuild starts over.
 """
 
 from collections.abc import Iterable
@@ -156,7 +156,11 @@ def open_build(connection: Connection, model: Projection, resume: Resume) -> Sha
         (build.position,) = stored.positions
         return build
     if resume == "required":
-        problem = f"was built by different code (version {stored.version})" if stored else "has no rebuilt tables"
+        problem = (
+            f"has rebuilt tables from different code (version {stored.version}) than the code now installed"
+            if stored
+            else "has no rebuilt tables"
+        )
         raise CommandRefused(f"the read model {name} {problem}: run `orderwright replay {name} --no-switch`")
     if not model.built_in:
         require_free_names(connection, model)

@@ -1,7 +1,7 @@
-"""Maintains four reporting tables from events: orders by SKU, order counts per minute, returns, and the audit log.
+"""Maintains the `overview` read model, which consists of four reporting tables.
 
-Together they form the `overview` read model. Updating them in one pass avoids the overhead of a separate projection for
-each table.
+The tables hold an index of orders by SKU, the number of orders per minute, customer returns, and the audit log. One
+projection updates all four tables in a single pass over the events, which costs less than four separate projections.
 """
 
 from collections import Counter

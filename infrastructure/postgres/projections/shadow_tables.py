@@ -1,8 +1,8 @@
 """Shadow tables: a second set of a projection's tables, used to rebuild, roll back or verify the projection.
 
-Shadow tables have the same names as the tables in use but are in another schema. PostgreSQL's `search_path` selects the
-schema, so the same code can write to either set. Before each write, this module checks that the names resolve to the
-shadow tables.
+Each shadow table has the same name as the corresponding live table but is in a different schema. PostgreSQL's
+`search_path` selects the schema, so the same code can write to either table. A wrong `search_path` could send writes to
+the live tables. Before each write, this module therefore checks that the table names refer to the shadow tables.
 """
 
 from collections.abc import Sequence
@@ -98,8 +98,9 @@ class ShadowTables:
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(
-                "the replay stopped because PostgreSQL resolves these table names outside the replay's schema "
-                f"{self.schema}: {names}; nothing was written. Check PostgreSQL's `search_path` setting"
+                "the replay stopped because it would have written to the wrong tables. The table names "
+                f"{names} must refer to tables in the schema {self.schema}, but they do not; "
+                "nothing was written. Check PostgreSQL's `search_path` setting"
             )
         self.stop = apply(self._connection, self.model, page.events)
         return self.stop

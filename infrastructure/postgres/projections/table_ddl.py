@@ -1,4 +1,7 @@
-"""Creates and replaces projection tables, preserving the views and privileges that database users defined on them."""
+"""Creates and replaces the tables of projections.
+
+When this module replaces a table, it preserves the table's grants and any SQL views that depend on the table.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

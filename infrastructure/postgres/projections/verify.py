@@ -1,7 +1,8 @@
 """Verifies read models by replaying events into temporary tables and comparing the result with the stored rows.
 
-Verification does not block updates to the read models. It cannot change them, because it replays events in read-only
-transactions, in which PostgreSQL allows writes to temporary tables only.
+Verification does not block updates to the read models. Verification also cannot modify the read models by accident,
+because it runs in read-only transactions. In such a transaction, PostgreSQL still allows writes to temporary tables but
+rejects all other writes.
 """
 
 from collections.abc import Callable, Iterable

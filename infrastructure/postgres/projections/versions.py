@@ -1,6 +1,7 @@
 """Records which version of a projection's code wrote each set of its tables.
 
-A projection has up to three sets: the tables in use, those being rebuilt, and the previous ones, kept for a rollback.
+A projection has up to three sets of tables: live tables, tables that a rebuild is filling, and previous tables. The
+previous tables allow a rollback after a rebuild.
 """
 
 import sys

@@ -1,7 +1,7 @@
 """Fake Stripe disputes (chargebacks).
 
-As in Stripe's test mode, submitting the text `winning_evidence` wins a dispute and `losing_evidence` loses it
-(docs.stripe.com/testing).
+The shop wins a dispute by submitting the text `winning_evidence` as evidence, and loses by submitting
+`losing_evidence`. Stripe's test mode works the same way (docs.stripe.com/testing).
 """
 
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request

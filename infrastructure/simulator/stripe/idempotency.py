@@ -1,6 +1,6 @@
 """Idempotency keys for the fake Stripe server (docs.stripe.com/api/idempotent_requests).
 
-The first response for a key is stored for 24 hours, even if it is an error.
+The server stores its first response to each key for 24 hours, even if that response is an error.
 """
 
 from dataclasses import dataclass, replace

@@ -1,4 +1,7 @@
-"""Fake Stripe refunds, including delayed refunds and refunds that fail after succeeding."""
+"""Refunds in the fake Stripe server.
+
+A refund can stay pending for a while. A refund can also report success at first and change to failed later.
+"""
 
 from orderwright.infrastructure.simulator.stripe.customers import get_card
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request

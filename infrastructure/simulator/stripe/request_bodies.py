@@ -1,4 +1,4 @@
-"""Request parameter models of the fake Stripe server. Like Stripe, it rejects unknown parameters."""
+"""Request parameter models of the fake Stripe server. Like Stripe, the server rejects unknown parameters."""
 
 from typing import Annotated, Any, Literal
 

@@ -1,4 +1,4 @@
-"""In-memory object store of the fake Stripe server."""
+"""Keeps the fake Stripe server's data, such as payments and refunds, in memory."""
 
 import json
 from collections import defaultdict

@@ -1,4 +1,7 @@
-"""Expire authorizations and checkouts, and complete pending payments and refunds, as the fake Stripe clock advances."""
+"""Apply time-based status changes as the fake Stripe server's clock advances.
+
+Payment authorizations and Checkout Sessions expire. Pending payments and pending refunds complete.
+"""
 
 from orderwright.infrastructure.simulator.stripe import checkout, intents, refunds
 from orderwright.infrastructure.simulator.stripe.settings import Behavior

@@ -224,7 +224,7 @@ def test_unreachable_database_is_reported(tmp_path: Path, directory: Path) -> No
 
 
 def test_an_unreadable_database_address_is_rejected(directory: Path) -> None:
-    with pytest.raises(Misconfigured, match="cannot be read"):
+    with pytest.raises(Misconfigured, match="is not a valid connection string"):
         migrate.up("host=x nonsense", folder=directory)
 
 

@@ -166,7 +166,7 @@ def test_a_build_from_other_code_is_neither_resumed_nor_switched_to(database):
     receive(database, cup=9)
     replay(database, Receipts(), build_only=True)
     execute(database, "UPDATE projection_versions SET fingerprint = 'before an edit'")
-    with pytest.raises(CommandRefused, match="built by different code"):
+    with pytest.raises(CommandRefused, match="has rebuilt tables from different code"):
         replay(database, Receipts(), resume="required")
     assert replay(database, Receipts()).resumed_from == 0
     assert units(database) == {"cup": 9}
