@@ -1,6 +1,7 @@
-"""URL paths and parameter names of earlier releases, and their current equivalents.
+"""Translate the URL paths and parameter names of earlier releases to the current ones.
 
-Requests are rewritten in place, not redirected, because webhook senders do not follow redirects.
+The server handles a request for an old URL as if the client had used the current URL. It sends no redirect, because
+webhook senders do not follow redirects.
 """
 
 from werkzeug.datastructures import ImmutableMultiDict, MultiDict

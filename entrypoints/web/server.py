@@ -1,8 +1,9 @@
-"""HTTP server with resource limits and graceful shutdown.
+"""An HTTP server with resource limits and graceful shutdown, built on the waitress library.
 
-It uses waitress, which is synchronous, threaded and has no dependencies. One event loop reads all requests and passes
-only complete ones to the threads, so a slow client occupies a socket but no thread. This module adds a timeout for
-receiving a request, and lets requests in progress finish at shutdown.
+Waitress runs synchronous code in threads and has no dependencies. It assigns a thread to a request only after the whole
+request has arrived, so a slow client cannot block a thread.
+
+This module limits how long a client may take to send a request. At shutdown, it waits for running requests to finish.
 """
 
 import json

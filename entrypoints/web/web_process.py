@@ -1,6 +1,6 @@
 """The web server process, which serves the HTTP API, the dashboard, incoming webhooks and metrics.
 
-The `--serve` option selects which of these applications to load. The others are not reachable.
+The `--serve` option selects which of these four parts the process loads and serves.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

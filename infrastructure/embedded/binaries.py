@@ -1,7 +1,7 @@
 """Locate the `postgres` and `initdb` programs for the embedded PostgreSQL server.
 
-The search covers the conda-forge download, Python packages that bundle PostgreSQL, and system directories. If a
-database already exists, the programs must match its major version.
+The programs can come from Orderwright's own download of PostgreSQL (see `conda_forge.py`), from a Python package, or
+from a system directory. An existing database requires the same major version of PostgreSQL that created it.
 """
 
 import importlib.util

@@ -1,11 +1,14 @@
 """Define the files and permissions in the embedded PostgreSQL server's directory.
 
-    data/         the database files, 0700           password      random superuser password, 0600
-    run/          the socket, 0700            owner.json    the process responsible for stopping the server
-    postgres.log  the server log              lock          held while starting and stopping
+    data/         contains the database files (mode 0700)
+    run/          contains the Unix socket (mode 0700)
+    password      contains the randomly generated superuser password (mode 0600)
+    owner.json    identifies the process that is responsible for stopping the server
+    postgres.log  contains the server log
+    lock          lets only one process at a time start or stop the server
 
-If the path of `run/` is too long for a socket, or contains a comma (a list separator for PostgreSQL and libpq), a short
-temporary directory is used instead.
+A socket's path must be short. It also must not contain a comma, which PostgreSQL and libpq treat as a list separator.
+If the full path of `run/` breaks either rule, the socket goes in a temporary directory instead.
 """
 
 import fcntl
@@ -98,8 +101,8 @@ class Layout:
         with (self.directory / "lock").open("a") as file:
             if not wait_until(lambda: _try_lock(file.fileno()), timeout_s=timeout_s):
                 raise Misconfigured(
-                    f"Another process has been starting or stopping the server in {self.directory}"
-                    f" for {timeout_s:.0f} s: wait for that process or stop it."
+                    f"Timed out after {timeout_s:.0f} s, because another process is still starting or stopping the "
+                    f"PostgreSQL server in {self.directory}. Try again later, or terminate that process."
                 )
             yield
 

@@ -1,7 +1,10 @@
 """Run `initdb` and `postgres` for the embedded PostgreSQL server, and raise an exception if either fails.
 
-This module creates the data directory under a temporary name and then renames it, so a crash cannot leave it
-incomplete. If processes left over from a killed server prevent startup, it retries until they have exited.
+This module initializes the data directory under a temporary name and renames it when it is complete. A crash therefore
+cannot leave a partly initialized directory under the final name.
+
+After a server is killed, its child processes can briefly prevent a new server from starting. This module retries the
+startup until those processes have exited.
 """
 
 import os
@@ -103,7 +106,10 @@ def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: 
     try:
         unfinished.replace(layout.data)
     except OSError as error:
-        raise Misconfigured(f"{layout.data} is not a PostgreSQL data directory: move it elsewhere.") from error
+        raise Misconfigured(
+            f"{layout.data} exists but is not a PostgreSQL data directory. Move it elsewhere, so that "
+            "Orderwright can create a database at that path."
+        ) from error
 
 
 def _run_initdb(account: Account, command: list[str], directory: Path) -> None:

@@ -1,7 +1,7 @@
 """Choose the operating system user that runs the embedded PostgreSQL server.
 
-The server normally runs as the current user. PostgreSQL refuses to run as root, so a root process runs it as the
-existing user `nobody`. This module never creates a user.
+The server normally runs as the current user. If the current user is root, the server runs as the user `nobody`, because
+PostgreSQL refuses to run as root. This module never creates a user account.
 """
 
 import os
@@ -60,9 +60,10 @@ def choose_account(data: Path) -> Account:
         return Account(prefix=UNSHARE)
     if data.exists() and owned_by_root:
         raise Misconfigured(
-            f"{data} belongs to root, but PostgreSQL cannot run as root on this system, because user namespaces "
-            "are unavailable. Do one of the following: run as an ordinary user, set DATABASE_URL, or choose "
-            "another directory."
+            f"The data directory {data} belongs to root. The embedded PostgreSQL server can use such a directory"
+            " only with Linux user namespaces, which are unavailable on this system. Choose another data "
+            "directory, run Orderwright as an ordinary user, or set DATABASE_URL to use your own PostgreSQL "
+            "server."
         )
     return _nobody_account(data)
 
@@ -82,13 +83,14 @@ def _nobody_account(data: Path) -> Account:
         entry = pwd.getpwnam("nobody")
     except KeyError:
         raise Misconfigured(
-            "PostgreSQL does not run as root and there is no account `nobody`:"
-            " run as an ordinary user or set DATABASE_URL."
+            "PostgreSQL does not run as root, and there is no account `nobody` to use instead. Run Orderwright "
+            "as an ordinary user, or set DATABASE_URL to use your own PostgreSQL server."
         ) from None
     inaccessible = [directory for directory in data.parent.parents if not directory.stat().st_mode & stat.S_IXOTH]
     if inaccessible:
         raise Misconfigured(
-            f"PostgreSQL does not run as root, and the user `nobody` cannot access {inaccessible[-1]}:"
-            " choose another data directory (for example under /var/lib), run as an ordinary user, or set DATABASE_URL."
+            "PostgreSQL does not run as root, so Orderwright starts it as the user `nobody`. However, `nobody` "
+            f"cannot access {inaccessible[-1]}. Choose another data directory (for example under /var/lib), run "
+            "Orderwright as an ordinary user, or set DATABASE_URL to use your own PostgreSQL server."
         )
     return Account(owner=(entry.pw_uid, entry.pw_gid))

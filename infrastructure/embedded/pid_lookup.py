@@ -1,6 +1,7 @@
-"""Look up a process by PID, using /proc on Linux and `ps` elsewhere.
+"""Look up a running process by PID, using /proc on Linux and `ps` elsewhere.
 
-A PID may belong to a zombie or have been reused, so a process is identified by its PID and start time together.
+The operating system reuses PIDs, so this module identifies a process by both its PID and its start time. A zombie
+process does not count as running.
 """
 
 import subprocess

@@ -1,7 +1,7 @@
-"""Start and stop the embedded PostgreSQL server, recovering from any state left by a crash.
+"""Start and stop the embedded PostgreSQL server. Startup also works after a crash.
 
-The process that starts the server is responsible for stopping it. Other processes connect to the running server. If the
-responsible process dies, the next process that asks for the server takes over that responsibility.
+The process that starts the server becomes its owner and must stop it later. Other processes only connect to the server.
+If the owner dies, the next process that tries to start the server becomes the new owner.
 """
 
 import os
@@ -241,8 +241,8 @@ class EmbeddedPostgres:
     def _address(self, server: Postmaster) -> ServerAddress:
         if self._listen_tcp and not server.tcp_address:
             raise Misconfigured(
-                f"The embedded PostgreSQL server in {self._layout.directory} runs without TCP: stop it first, "
-                "then start it with a TCP port."
+                f"A TCP port was requested, but the embedded PostgreSQL server in {self._layout.directory} already "
+                "runs without TCP. Stop the server, then try again."
             )
         return ServerAddress(
             socket_directory=server.socket_directory,

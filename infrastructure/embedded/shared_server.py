@@ -1,7 +1,8 @@
-"""Share one embedded PostgreSQL server between processes, and stop it when the last of them exits.
+"""Share one embedded PostgreSQL server between client processes, and stop the server when the last client exits.
 
-Each process holds a shared file lock, which the kernel releases even after a crash. If the last process is killed, a
-watchdog process acquires the lock and stops the server.
+Each client holds a shared file lock to show that it is using the server. The kernel releases a client's lock even if
+the client is killed. A killed client cannot stop the server, so a watchdog process does so once no client holds the
+lock.
 """
 
 import fcntl

@@ -1,7 +1,8 @@
-"""Watchdog process that stops the embedded PostgreSQL server if the last process that uses the server is killed.
+"""A watchdog process that stops the embedded PostgreSQL server when no client process remains.
 
-In a normal shutdown, the last client stops the server before exiting. The watchdog runs for as long as the server is in
-use, so it imports few modules to save memory.
+Normally, the last client stops the server. The watchdog is needed if that client is killed first.
+
+The watchdog is a long-running process, so this module keeps its imports to a minimum to save memory.
 """
 
 import fcntl

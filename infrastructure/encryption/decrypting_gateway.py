@@ -1,7 +1,11 @@
-"""Decrypt personal data just before it is sent to an external service, so the domain never sees plaintext.
+"""Decrypt the personal data in a request just before the request goes to an external service.
 
-A service may repeat personal data in a response or error ("no such street: ..."). This module redacts that data,
-because Orderwright stores responses and errors in its database. It also stores and reads encrypted label files.
+Business logic therefore handles personal data only in encrypted form.
+
+The service may quote personal data in a response or error ("no such street: ..."). This module redacts the quoted data
+before Orderwright stores the response or error.
+
+This module also encrypts shipping label files for storage, and decrypts them when they are needed.
 """
 
 import re

@@ -1,7 +1,9 @@
-"""Create, cache and use per-customer encryption keys (envelope encryption).
+"""Create, cache and use the keys that encrypt personal data. Each customer has a separate key.
 
-A new key is saved in the database before its first use, so a crash cannot leave encrypted data without its key. Each
-process caches keys for at most a minute, so a key that is deleted for a GDPR erasure soon stops working everywhere.
+The store saves a new key in the database before using it, so a crash cannot leave encrypted data without its key.
+
+A GDPR erasure deletes the customer's key from the database. Cached copies expire within a minute. After that, no
+process can decrypt the customer's data.
 """
 
 import os

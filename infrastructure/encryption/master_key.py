@@ -1,8 +1,13 @@
-"""Master keys, which encrypt the per-customer keys so that a copy of the database cannot reveal those keys.
+"""Encrypt each customer's encryption key with a master key, so that a stolen database reveals no usable keys.
 
-A master key is any string of at least 32 characters; `orderwright customers master-key` generates one. To rotate it,
-configure the new master key first in the list, followed by the old ones, which then only decrypt. Keep the old ones
-until `orderwright customers rewrap` has re-encrypted every customer's key.
+A master key is any string of at least 32 characters. To replace the master key:
+
+1. Generate a new key with `orderwright customers master-key`.
+2. Set `master_key` to the new key and `previous_master_key` to the old key. The old key is then used only to decrypt.
+3. Run `orderwright customers rewrap`, which re-encrypts every customer's key with the new master key.
+4. Remove the `previous_master_key` setting. Keep a copy of the old key for as long as backups need it.
+
+To replace the key without downtime, follow docs/operations/personal-data.md.
 """
 
 import os
@@ -43,8 +48,9 @@ class MasterKeys:
         if cipher is None:
             configured = "is not set" if self.is_development else f"has fingerprint {next(iter(self._ciphers))}"
             raise Misconfigured(
-                f"personal data is encrypted with the master key {master}, but the `master_key` setting "
-                f"{configured}: set ORDERWRIGHT_MASTER_KEY_FILE to this installation's key file"
+                f"personal data is encrypted with the master key that has fingerprint {master}, but the `master_key`"
+                f" setting {configured}: set ORDERWRIGHT_MASTER_KEY_FILE to the file with the key that encrypted the"
+                " data"
             )
         try:
             return cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())

@@ -1,4 +1,7 @@
-"""An empty substitute for the table of encryption keys, for processes that lack permission to read that table."""
+"""A stub for the database table of encryption keys. Every lookup returns no keys.
+
+A process uses this stub if it lacks permission to read the real table.
+"""
 
 from collections.abc import Mapping, Sequence
 

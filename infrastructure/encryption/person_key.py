@@ -1,4 +1,4 @@
-"""AES-GCM encryption and keyed hashing with one customer's key."""
+"""Use one customer's key to encrypt and decrypt data (AES-GCM) and to compute keyed hashes."""
 
 import os
 from base64 import b64decode, b64encode

@@ -1,4 +1,7 @@
-"""A minimal etcd client for keys, transactions, leases and watches. Reads are linearizable."""
+"""A minimal etcd client that supports key-value access, transactions, leases and watches.
+
+Reads are linearizable: a read sees every write that completed before the read began.
+"""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,8 @@
-"""Leases (locks that expire unless renewed) stored in etcd.
+"""Store leases in etcd. A lease is a lock that expires unless its owner renews it.
 
-A process that acquires a lease gets a fencing token: a number higher than that of any previous owner. The process
-records the token in PostgreSQL, which from then on rejects writes that carry an older token.
+Each new owner of a lease gets a higher number than the previous owner. This number is the fencing token. The new owner
+records its token in PostgreSQL. PostgreSQL then rejects writes with a lower token, so a previous owner can no longer
+change data.
 """
 
 import json

@@ -1,7 +1,7 @@
 """Store runtime settings (those that can change without a restart) in etcd.
 
-Every change creates a numbered version that records its author, reason and time. If two changes race, only one
-succeeds.
+Every change creates a numbered version of the settings, which records who made the change, why and when. If two clients
+try to update the same version at once, only one succeeds.
 """
 
 import json

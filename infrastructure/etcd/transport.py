@@ -215,7 +215,8 @@ class Transport:
                 context.load_cert_chain(self._config.cert, self._config.key)
         except (OSError, ssl.SSLError) as error:
             raise Misconfigured(
-                f"the TLS file in the setting etcd_ca, etcd_cert or etcd_key cannot be used: {_reason(error)}"
+                f"a TLS file for etcd cannot be used: {_reason(error)}; check the settings etcd_ca, etcd_cert and "
+                "etcd_key"
             ) from None
         return context
 

@@ -1,11 +1,10 @@
-"""Minimal HTTP/1.1 client connection with a total deadline for each request.
+"""A minimal HTTP/1.1 client connection that limits the total duration of each request.
 
-To retry a payment safely, the caller must know whether the failed request may have been sent. Common HTTP libraries
-reconnect automatically and raise the same error whether or not they sent it. This client has two separate steps:
-`connect` sends no part of the request, and `exchange` sends it and reads the response.
+To retry a failed payment request safely, the caller must know whether the server may have received it. Common HTTP
+libraries hide this information, because they connect and send in one call. This client has two separate methods:
 
-The client parses responses strictly with httptools and limits their size. It supports neither redirects nor
-compression, and uses about half the CPU time of urllib3. Other greenlets can run while it waits for the network.
+- `connect` opens the connection. If it fails, the server has not received the request.
+- `exchange` sends the request and reads the response. If it fails, the server may have received the request.
 """
 
 import re
@@ -62,7 +61,11 @@ class Endpoint:
 
 
 class Connection:
-    """An HTTP connection that serves one request at a time."""
+    """An HTTP connection that serves one request at a time.
+
+    It parses responses strictly with httptools and limits their size. It supports neither redirects nor compression,
+    and uses about half the CPU time of urllib3. Other greenlets can run while the connection waits for the network.
+    """
 
     def __init__(self, sock: socket.socket) -> None:
         sock.settimeout(0)

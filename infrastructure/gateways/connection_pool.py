@@ -1,9 +1,9 @@
-"""Bounded HTTP connection pool whose errors show whether a request may have taken effect.
+"""A size-limited HTTP connection pool. Its exceptions tell the caller whether a failed request may have been sent.
 
-The pool raises `Unavailable` if it sent nothing, for example because no connection was free or the DNS lookup failed.
-After sending has started, any failure raises `OutcomeUnknown`, because the service may have executed the request.
+- `Unavailable`: The pool sent nothing. For example, no connection was free or the DNS lookup failed.
+- `OutcomeUnknown`: The pool had started sending, so the external service may have executed the request.
 
-Each service has its own pool, so a slow service cannot exhaust the connections of another.
+Each external service has its own pool, so a slow service cannot use up the connections for other services.
 """
 
 import re
@@ -167,8 +167,8 @@ def _endpoint(base_url: str, tls: ssl.SSLContext | None) -> tuple[Endpoint, str]
         return Endpoint(host=parts.hostname, port=port, tls=context, proxy=proxy), parts.path.rstrip("/")
     if parts.scheme != INSECURE and not is_loopback(parts.hostname):
         raise Misconfigured(
-            f"{parts.hostname} is a remote host: use https:// in the service URL, or {INSECURE}:// to allow "
-            "unencrypted HTTP to a simulator"
+            f"{parts.hostname} is a remote host, so http:// is not allowed: use https:// in the service URL. If "
+            f"the service is only a test simulator, you can use {INSECURE}:// to connect without encryption"
         )
     return Endpoint(host=parts.hostname, port=parts.port or 80), parts.path.rstrip("/")
 

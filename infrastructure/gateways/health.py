@@ -1,4 +1,8 @@
-"""Check that an external HTTP service is reachable and accepts our credentials, and whether it is in test mode."""
+"""Call the health endpoint of an external HTTP service.
+
+The check verifies that the service is reachable and accepts Orderwright's credentials. It also reports whether the
+service is in test mode.
+"""
 
 from collections.abc import Mapping
 from contextlib import closing

@@ -1,8 +1,7 @@
-"""HTTP adapters for the fraud risk, payment, carrier, warehouse and email services.
+"""HTTP adapters for five external services: fraud check, payment gateway, carrier, warehouse and email.
 
-Each adapter has its own connection pool. Request bodies contain IDs exactly as the shop submitted them, and idempotency
-keys are sent exactly as stored in the event log. An adapter never retries a failed request, because the job queue
-schedules all retries.
+Each adapter has its own connection pool. The adapters send the shop's IDs, such as order IDs, unchanged. They also send
+idempotency keys unchanged. An adapter never retries a failed request, because the job queue schedules all retries.
 """
 
 from collections.abc import Callable

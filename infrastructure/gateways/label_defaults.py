@@ -1,4 +1,7 @@
-"""Add the configured default sender, weights, parcel size and customs data to a request for a shipping label."""
+"""Fill in the missing values of a shipping label request with the shop's configured defaults.
+
+The defaults cover the sender's address, weights, parcel size and customs data.
+"""
 
 from msgspec.structs import replace
 

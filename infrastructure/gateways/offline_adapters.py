@@ -1,7 +1,8 @@
 """Built-in adapters that call no external service.
 
-They are an email adapter that sends nothing, a rule-based fraud check, and a carrier adapter for shops whose staff buy
-shipping labels by hand.
+- The email adapter sends nothing.
+- The fraud check adapter evaluates rules locally.
+- The carrier adapter is for shops whose staff buy shipping labels outside Orderwright.
 """
 
 from collections.abc import Collection

@@ -1,6 +1,6 @@
-"""Read the payment gateway's list of transactions, so that Orderwright can compare it with its own records.
+"""Read the payment gateway's transactions, for comparison with Orderwright's payment records.
 
-The list comes from the gateway's HTTP API or from a downloaded JSON file.
+The transactions come from the gateway's HTTP API or from a downloaded JSON file.
 """
 
 import re

@@ -1,4 +1,7 @@
-"""Select the outbound proxy for an HTTPS service from `HTTPS_PROXY` and `NO_PROXY`. Lowercase names take precedence."""
+"""Choose the proxy for outgoing HTTPS requests, based on the environment variables `HTTPS_PROXY` and `NO_PROXY`.
+
+The variables `https_proxy` and `no_proxy` override their uppercase equivalents.
+"""
 
 import os
 from base64 import b64encode

@@ -1,7 +1,7 @@
 """Convert an external service's HTTP response to a validated result or an exception.
 
-The exception type tells the worker what to do next, such as retry later or move the job to the dead-letter queue. A
-malformed response never counts as a rejection, because the service may have executed the request.
+The exception type tells the worker what to do next, such as retry later or move the job to the dead-letter queue. If a
+response is malformed, the worker must assume that the service may have executed the request.
 """
 
 from datetime import UTC, datetime

@@ -1,7 +1,7 @@
 """Pydantic models for the JSON responses of external services, such as the payment gateway and carrier.
 
-Validation is strict about types but ignores unknown fields. The response's `result` field selects the model. If a
-response fails validation, Orderwright assumes that the service may still have executed the request.
+The `result` field of a response determines which model parses it. The models reject values of the wrong type and ignore
+unknown fields. An invalid response does not prove that the request failed: the service may have executed it.
 """
 
 from datetime import timedelta

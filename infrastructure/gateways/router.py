@@ -1,8 +1,10 @@
 """Route each request to the adapter of its external service, based on the request type.
 
-After a failure such as a timeout, the caller can ask the payment gateway, carrier or warehouse whether a request took
-effect before retrying it. Read-only requests need no such check. Neither do emails, because the email service detects
-duplicates by idempotency key.
+A request that timed out may still have taken effect. Before a retry, the router can therefore ask the payment gateway,
+carrier or warehouse for the outcome of the earlier attempt.
+
+The router skips this lookup for read-only requests, which are safe to repeat. It also skips the lookup for emails, and
+relies on the email service to detect duplicates by idempotency key.
 """
 
 from collections.abc import Callable, Mapping

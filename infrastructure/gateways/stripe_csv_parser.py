@@ -84,7 +84,7 @@ def _minor_units(text: str, currency: str, location: str) -> int:
     grouped = r"[1-9][0-9]{0,2}(?:[.,'\u2019 \xa0\u202f][0-9]{3}){1,6}?"
     match = re.fullmatch(rf"([0-9]{{1,18}}|{grouped}){decimals}", text)
     if match is None:
-        raise CommandRefused(f"must be an amount of {currency} such as 1,040.50", field=location)
+        raise CommandRefused(f"must be an amount in {currency}, written as a number such as 1,040.50", field=location)
     return int(re.sub(r"\D", "", match[1]) + (match[2] or "").ljust(exponent, "0"))
 
 

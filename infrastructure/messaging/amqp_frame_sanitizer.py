@@ -1,10 +1,10 @@
 """Sanitize incoming RabbitMQ messages before the client library (py-amqp) parses them.
 
-A message arrives as a header frame, which holds its size and properties, followed by body frames.
+A message arrives as one header frame and then its body frames. The header frame holds the message's size and
+properties.
 
-- If the properties are malformed, this module removes them. Otherwise, py-amqp would fail and disconnect each time
-  RabbitMQ redelivered the message.
-- If the body exceeds `MAX_BODY_BYTES`, this module truncates it to limit memory use.
+- This module removes malformed properties, because they make py-amqp disconnect on every delivery of the message.
+- This module truncates a body that exceeds `MAX_BODY_BYTES`, to limit memory use.
 """
 
 import amqp

@@ -1,4 +1,4 @@
-"""Create publishers and consumers for the message broker that the configured URL selects."""
+"""Create publishers and consumers for the configured message broker: RabbitMQ, PostgreSQL or in-memory."""
 
 import logging
 from collections.abc import Callable, Sequence

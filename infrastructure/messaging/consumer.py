@@ -1,6 +1,7 @@
 """A message consumer that runs in a background thread and reconnects after errors.
 
-kombu's ConsumerMixin is not used: it drops undecodable messages and cannot be stopped while the broker is unavailable.
+This consumer replaces the kombu library's `ConsumerMixin`. That class drops messages that it cannot decode, and it
+cannot be stopped during a broker outage.
 """
 
 import logging

@@ -1,8 +1,8 @@
-"""Pass messages from one broker connection to their handler, and acknowledge them.
+"""Receive messages on one broker connection, pass each message to the handler, and acknowledge it.
 
-A message that the broker has delivered several times without an acknowledgement may be crashing its consumers. The
-consumer finishes the messages in progress and then handles that message alone, so that another crash does not affect
-other messages.
+If the broker has redelivered a message several times, that message may be causing consumers to crash. The consumer
+isolates such a message: it first finishes all messages in progress, and then handles the suspect message with nothing
+else running. Another crash then affects only the suspect message.
 """
 
 import logging

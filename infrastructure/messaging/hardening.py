@@ -1,7 +1,9 @@
-"""Harden kombu against untrusted messages, and validate messages before they are parsed.
+"""Protect the kombu messaging library from malicious messages, and validate messages before parsing them.
 
-kombu decompresses bodies before validation (1 MB can expand to 1 GB), and some of its serializers execute code.
-Orderwright needs neither feature, so importing this module disables both for the whole process.
+Importing this module disables two kombu features for the whole process. Orderwright needs neither of them:
+
+- Automatic decompression, which can expand a 1 MB message to 1 GB before any validation.
+- Unsafe serializers such as pickle, which can execute code from a message.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,9 @@
-"""In-process broker (`memory://`) for tests and single-process pipelines.
+"""An in-memory message broker (`memory://`) for tests and single-process pipelines.
 
-Unlike kombu's memory transport, it requeues unacknowledged messages when a consumer closes and notifies consumers
-instead of polling. The URL path is a namespace: `memory:///a` and `memory:///b` share nothing.
+This broker differs from the kombu library's memory transport in two ways. When a consumer closes, the broker requeues
+that consumer's unacknowledged messages. When a message arrives, the broker notifies consumers, so they need not poll.
+
+Each URL path has its own queues. For example, `memory:///a` and `memory:///b` are independent brokers.
 """
 
 import threading

@@ -1,7 +1,8 @@
-"""Choose the order in which to try RabbitMQ nodes: shuffled, with recently failed nodes last.
+"""Choose which node of a RabbitMQ cluster to connect to.
 
-Shuffling spreads clients across the cluster. All connections in a process share one record of failed nodes, so that
-they do not each wait for the same unresponsive node to time out.
+A client tries the nodes in random sequence, which spreads clients across the cluster. It tries recently failed nodes
+last. All connections in a process share the list of failed nodes. After one connection times out on a node, the other
+connections therefore avoid that node.
 """
 
 from collections.abc import Sequence

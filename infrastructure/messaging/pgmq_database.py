@@ -1,7 +1,9 @@
 """The database connection for PGMQ, a message queue stored in PostgreSQL.
 
-Each connection belongs to one thread, and every call has a timeout. Behind a connection pooler such as PgBouncer,
-LISTEN/NOTIFY is unreliable, so consumers poll their queues every second instead.
+Each connection belongs to one thread, and every database call has a timeout.
+
+Consumers normally learn of new messages through PostgreSQL's LISTEN/NOTIFY. That feature is unreliable through a
+connection pooler such as PgBouncer, so consumers that use a pooler poll their queues every second.
 """
 
 import contextlib

@@ -112,8 +112,8 @@ class Channel(kombu_pgmq.Channel):
     def _new_queue(self, queue: str, **kwargs: Untyped) -> None:
         if self.link.is_pooled and queue.startswith(TEMPORARY_REPLY_PREFIX):
             raise Misconfigured(
-                "the PostgreSQL message broker (pgmq://) cannot receive replies through a connection pooler: use a "
-                "broker URL that connects directly to PostgreSQL"
+                "this client cannot wait for reply messages, because it connects to the PostgreSQL message broker "
+                "(pgmq://) through a connection pooler: use a broker URL that connects directly to PostgreSQL"
             )
         if not self._has_queue(queue):
             self.pgmq.create_queue(queue)

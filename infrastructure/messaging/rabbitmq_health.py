@@ -1,8 +1,11 @@
-"""Check the health of RabbitMQ's nodes and the configuration of its queues.
+"""Check that RabbitMQ's nodes are healthy and that its queues are configured correctly.
 
-The checks use only AMQP, because RabbitMQ's management API port should be closed. AMQP cannot read a queue's arguments,
-so this module declares the queue again with the expected arguments. If one differs, RabbitMQ returns an error that
-names it. The checks cannot tell which node is a quorum queue's leader.
+The checks use only the AMQP protocol, because operators are advised to block RabbitMQ's management API. AMQP has two
+limitations:
+
+- It cannot read a queue's configuration. This module therefore redeclares the queue with the expected arguments. If the
+  existing queue has a different value for an argument, RabbitMQ returns an error that names the argument.
+- It does not reveal which node is the leader of a replicated (quorum) queue, so the checks do not report leaders.
 """
 
 import re

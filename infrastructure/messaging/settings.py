@@ -103,11 +103,13 @@ class BrokerSettings:
         dsn = self.dsn if self.needs_dsn else _as_libpq(self.current_url)
         if not dsn:
             raise Misconfigured(
-                "the broker URL pgmq:// needs the database's DSN (connection string): set `database_url`, or "
-                "write pgmq://user:password@host/database"
+                "the broker URL pgmq:// does not specify a database. Either set `database_url`, or change the "
+                "broker URL to the form pgmq://user:password@host/database"
             )
         if not _is_valid_dsn(dsn):  # libpq's own message may repeat the password
-            raise Misconfigured("the database's DSN cannot be read: write key=value pairs or a postgresql:// URL")
+            raise Misconfigured(
+                "the database connection string (DSN) is malformed: use key=value pairs or a postgresql:// URL"
+            )
         return dsn
 
 
@@ -117,7 +119,9 @@ def check_nodes(settings: BrokerSettings) -> None:
     if len(schemes) != 1 or not schemes <= set(KIND_BY_SCHEME):
         raise Misconfigured("all nodes in the broker URL must use the same scheme, either amqp:// or amqps://")
     if any(not urlsplit(node).hostname for node in settings.nodes if settings.kind == "amqp"):
-        raise Misconfigured("broker URL: a node has no host; write amqps://user:password@host:5671/vhost")
+        raise Misconfigured(
+            "a RabbitMQ address in the broker URL has no host name; use the form amqps://user:password@host:5671/vhost"
+        )
     files = {"broker_ca": settings.ca, "broker_cert": settings.certificate, "broker_key": settings.key}
     configured = {name: path for name, path in files.items() if path is not None}
     if configured and schemes == {"amqp"}:

@@ -1,10 +1,15 @@
-"""Sign and verify messages with HMAC-SHA256, for brokers that untrusted clients can also publish to.
+"""Sign and verify broker messages with HMAC-SHA256, so that consumers can detect messages from untrusted publishers.
 
-The key file has one `name secret` pair per line; `#` starts a comment. The first key signs, and all keys verify.
+Each line of the key file holds a key's name and its secret, separated by a space. `#` starts a comment. Publishers sign
+with the first key in the file. Consumers accept a signature from any key in the file.
 
-To rotate a key, first append the new key to the file on every host. Then move it to the top of every file, and finally
-remove the old key. Each process checks the file for changes once per second, and keeps its current keys if the file is
-unreadable.
+To replace a key, complete each step on every host before starting the next step:
+
+1. Add the new key at the end of the file.
+2. Move the new key to the top of the file.
+3. Remove the old key.
+
+Each process checks the file for changes once per second. If the file is unreadable, the process keeps its current keys.
 """
 
 import hmac

@@ -1,6 +1,7 @@
-"""TLS options for `amqps://`. Certificate and hostname verification cannot be disabled.
+"""Build the TLS options for RabbitMQ connections (`amqps://`).
 
-Certificate files are read for each connection, so renewing them does not require a restart.
+The client always verifies the server's certificate and hostname. Each new connection reads the certificate files again,
+so a renewed certificate takes effect without a restart.
 """
 
 import ssl

@@ -1,4 +1,4 @@
-"""Type alias for values from kombu, py-amqp and pgmq that have no useful type annotations."""
+"""A type alias for objects from the kombu, py-amqp and pgmq libraries, which lack useful type annotations."""
 
 from typing import Any, TypeAlias
 

@@ -1,4 +1,7 @@
-"""Base classes that let the PostgreSQL and in-memory message queues check for messages without blocking."""
+"""Base classes for the PostgreSQL message transport and the in-memory message transport.
+
+When a consumer polls an empty queue, these classes return immediately. The kombu library's default is to sleep.
+"""
 
 import socket
 from queue import Empty

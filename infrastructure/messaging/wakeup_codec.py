@@ -1,4 +1,7 @@
-"""Encode and strictly decode the broker messages that tell workers which orders may have jobs ready to run."""
+"""Encode, decode and validate wake-up messages.
+
+A wake-up message tells workers to check specific orders for jobs that are ready to run.
+"""
 
 from collections.abc import Iterable, Iterator
 from itertools import islice

@@ -1,4 +1,7 @@
-"""Publish the broker messages that tell workers which orders may have jobs ready to run."""
+"""Publish wake-up messages to the message broker.
+
+A wake-up message tells workers to check specific orders for jobs that are ready to run.
+"""
 
 from collections.abc import Iterable
 

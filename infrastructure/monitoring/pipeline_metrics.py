@@ -1,6 +1,7 @@
-"""Prometheus metrics for the state of the whole pipeline, read from the database during a scrape.
+"""Prometheus metrics for the whole order pipeline. This module queries the database when Prometheus scrapes them.
 
-The queries read only precomputed totals and unfinished work, so they do not slow down as finished orders accumulate.
+The queries read precomputed totals and the rows for unfinished work. They never scan finished orders, so they stay fast
+as the order history grows.
 """
 
 import threading

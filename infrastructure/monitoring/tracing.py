@@ -1,7 +1,10 @@
-"""Export OpenTelemetry spans over OTLP/HTTP for the submission, jobs and external calls of each order.
+"""Export OpenTelemetry spans over OTLP/HTTP. Each order submission, job and call to an external service has a span.
 
-Spans contain the order ID and names defined in the code. They never contain error messages, which can quote personal
-data. A background thread exports them from a bounded queue, so a collector outage drops spans but delays no order.
+A span contains the order ID and fixed labels, such as the name of the operation. Spans never contain error messages,
+because an error message can include personal data.
+
+A background thread exports the spans from a size-limited queue. If the OpenTelemetry collector is unavailable, spans
+may be lost, but order processing does not slow down.
 """
 
 import os

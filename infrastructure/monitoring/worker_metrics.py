@@ -1,7 +1,7 @@
-"""Prometheus metrics for one worker's jobs, events and external calls.
+"""Prometheus metrics for one worker: the jobs it runs, the events it stores and its calls to external services.
 
-The worker creates every time series at startup with the value zero. The number of series is therefore fixed, and
-Prometheus's `rate()` function does not miss the first increment.
+At startup, the worker creates all of its time series and sets them to zero. The number of series therefore never grows.
+Without the initial zero, Prometheus's `rate()` function would miss a counter's first increment.
 """
 
 import collections

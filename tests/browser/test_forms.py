@@ -76,7 +76,7 @@ def test_stock_is_received_and_adjusted(shop, user):
     user.click_link("Adjust")
     user.fill("3", "Units")
     user.fill("bent" + Keys.ENTER, "Reason")
-    user.wait_for_text("choose whether to add or write off")
+    user.wait_for_text("choose whether to add the units to stock or write them off")
     user.check("Write off lost or damaged units")
     user.click_button("Review")
     user.confirm(f"Write off 3 {TIMES} NAIL at MAIN")

@@ -1,4 +1,7 @@
-"""The dashboard home page: problems that need an operator, with forms to dismiss one or record a manual refund."""
+"""The dashboard home page, which lists the problems that need an operator.
+
+The operator can dismiss a problem, or record a refund that staff made outside Orderwright.
+"""
 
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.validation import one_of

@@ -1,4 +1,4 @@
-"""Dashboard forms that change an order and record which signed-in user made the change."""
+"""Handle the dashboard forms that change an order, such as cancel and refund. Each change records who made it."""
 
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,4 +1,7 @@
-"""Compute the price breakdown and payment list for the dashboard's order page, in minor units such as cents."""
+"""Compute the price breakdown and the list of payments that the dashboard shows for an order.
+
+All amounts are in the currency's minor unit, such as cents.
+"""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,7 @@
-"""The dashboard page that shows one order, loaded from the event store, with forms to change it."""
+"""The dashboard page that shows one order and the forms for changing that order.
+
+The page loads the order from the event store.
+"""
 
 from collections import Counter
 from functools import partial

@@ -1,4 +1,4 @@
-"""The order list view. Its query parameters mirror the filters of `orderwright orders list`."""
+"""The dashboard page that lists orders. It has the same filters as the `orderwright orders list` command."""
 
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
@@ -56,7 +56,9 @@ def export(context: RequestContext) -> Response:
     """Download the filtered list as CSV, in major units and without personal data."""
     orders = list(context.services.runtime.queries.orders.find(_criteria(context), limit=MAX_EXPORT_ROWS + 1))
     if len(orders) > MAX_EXPORT_ROWS:
-        raise CommandRefused(f"more than {MAX_EXPORT_ROWS} orders match: choose a shorter date range")
+        raise CommandRefused(
+            f"cannot export the list, because more than {MAX_EXPORT_ROWS} orders match: choose a shorter date range"
+        )
     zone = context.services.runtime.settings.zone
     rows = (_export_row(order.summary, zone) for order in orders)
     return csv_download("orders.csv", (*EXPORT_TEXTS, *EXPORT_AMOUNTS), rows)
@@ -72,7 +74,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
     prefix, sku, customers = (context.query_param(name) for name in ("id_prefix", "sku", "customer"))
     start, end = _midnight(context, "from"), _midnight(context, "to", days_later=1)
     if start and end and end <= start:
-        raise CommandRefused("must not be before the start date", field="to")
+        raise CommandRefused("the end date must not be before the start date", field="to")
     return OrderFilter(
         **statuses,
         prefix=id_encoding.encode_id(prefix[: id_encoding.MAX_ID_LENGTH]) if prefix else None,
@@ -93,5 +95,7 @@ def _midnight(context: RequestContext, name: str, days_later: int = 0) -> dateti
 def _one_of(context: RequestContext, name: str) -> str | None:
     value = context.query_param(name)
     if value is not None and value not in [str(option) for option in FILTERS[name]]:
-        raise CommandRefused(f"unknown {name} {value[:40]!a}; choose one from the list of filter values", field=name)
+        raise CommandRefused(
+            f"unknown {name} {value[:40]!a}; choose one of the values that this filter offers", field=name
+        )
     return value

@@ -1,4 +1,4 @@
-"""Dashboard views for outgoing webhook endpoints and their deliveries."""
+"""Dashboard pages for the webhooks that Orderwright sends: the destination URLs and the deliveries to each URL."""
 
 from typing import get_args
 

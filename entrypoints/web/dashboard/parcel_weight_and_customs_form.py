@@ -16,7 +16,9 @@ def submit(context: RequestContext, number: int, order_id: str) -> ViewResult:
     form = {name: text.strip() for name, text in context.request.form.items() if text.strip()}
     size = re.fullmatch(r"\s*[xX]\s*".join([_LENGTH] * 3), form.get("size_cm", ""))
     if "size_cm" in form and not size:
-        raise CommandRefused("enter the length, width and height, such as 30 x 20 x 10.5", field="size_cm")
+        raise CommandRefused(
+            "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
+        )
     lines = {int(match[1]) for name in form if (match := re.fullmatch(r"(?:hs|origin|value)-([0-9]{1,9})", name))}
     command = SetParcelDetails(
         order_id,

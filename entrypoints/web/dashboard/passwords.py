@@ -1,7 +1,9 @@
-"""Password validation and argon2id hashing. Only one hash is computed at a time, because each takes 64 MiB.
+"""Check the strength of dashboard passwords, and hash them with argon2id.
 
-The list of common passwords is from zxcvbn (MIT license, included at the top of the list). It is compressed to keep its
-words out of code searches.
+A process hashes one password at a time, because hashing needs 64 MiB of memory.
+
+The strength check uses the zxcvbn project's list of common passwords. The list file begins with its MIT license. The
+file is compressed so that its words do not appear when developers search this repository.
 """
 
 import gzip

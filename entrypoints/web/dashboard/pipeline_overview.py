@@ -1,4 +1,4 @@
-"""The pipeline view: orders by stage, recent throughput, queued jobs and circuit breakers."""
+"""The dashboard page that shows order counts per stage, recent throughput, queued jobs and circuit breaker states."""
 
 from collections.abc import Sequence
 from datetime import datetime

@@ -1,4 +1,7 @@
-"""Jinja environment and static files. Output is HTML-escaped, and control characters are made visible."""
+"""Set up the dashboard's Jinja templates and static files.
+
+The templates escape HTML in the values that they display, and replace control characters with visible text.
+"""
 
 from contextlib import suppress
 from datetime import datetime, tzinfo

@@ -1,4 +1,4 @@
-"""The request context that each dashboard view receives, and the page and redirect types that views return."""
+"""Define the input and output of dashboard views. A view receives a request context and returns a page or redirect."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,4 +1,7 @@
-"""Convert view results to HTTP responses, with shared template variables and flash messages."""
+"""Convert the result of a dashboard view to an HTTP response.
+
+This module adds the template variables that all pages use, and one-time status messages (flash messages).
+"""
 
 from dataclasses import dataclass
 from datetime import tzinfo

@@ -1,4 +1,4 @@
-"""Dashboard roles and the current user."""
+"""Types that represent the signed-in dashboard user and the roles that determine a user's permissions."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,4 +1,4 @@
-"""Dashboard URL routes and the role that each requires. All changes use POST."""
+"""Map each dashboard URL to its view and to the required user role. Routes that change data use POST."""
 
 from collections.abc import Callable
 from functools import partial

@@ -1,4 +1,8 @@
-"""The search box. It uses POST, which keeps email addresses out of URLs and logs."""
+"""Handle the dashboard's search box.
+
+A search term may be a customer's email address. The form therefore uses POST, which keeps the term out of URLs and
+logs.
+"""
 
 from contextlib import suppress
 

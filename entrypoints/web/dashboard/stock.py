@@ -44,7 +44,8 @@ def adjust(context: RequestContext) -> ViewResult:
     sign = {"add": 1, "remove": -1}.get(context.request.form.get("direction", ""))
     if sign is None:
         raise CommandRefused(
-            "the type of stock adjustment is missing; choose whether to add or write off the units", field="direction"
+            "the type of stock adjustment is missing; choose whether to add the units to stock or write them off",
+            field="direction",
         )
     command = AdjustStock(warehouse, sku, sign * quantity, reason=required_reason(context.request))
     return _confirm(context, command, "Stock adjustment", "Stock adjusted.")

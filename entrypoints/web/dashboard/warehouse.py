@@ -1,4 +1,4 @@
-"""Dashboard views for warehouse staff: list parcels to pick, show a parcel, report shipments and shortages."""
+"""Dashboard pages where warehouse staff see which parcels to pick, and report shipped parcels or missing stock."""
 
 from collections import Counter
 from typing import Any
@@ -59,8 +59,8 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
     form = context.request.form
     if not lines(context.request) and any(text.strip() for name, text in form.items() if name.startswith("line-")):
         raise CommandRefused(
-            "all quantities are zero; enter the units that shipped, or leave all quantities empty to ship the "
-            "whole parcel",
+            "all quantities are zero; enter how many units shipped. If the whole parcel shipped, leave every "
+            "quantity field empty",
             field="lines",
         )
     command = ShipParcel(

@@ -1,8 +1,10 @@
-"""Webhook endpoints: verify a request's signature and store its payload as a `WebhookEvent`.
+"""Receive webhooks: verify each request's signature, then store its payload as a `WebhookEvent`.
 
-The status is 200 if the event is stored or irrelevant, 400 if the signature or body is invalid, and 503 if the database
-is unavailable, so that the sender retries. Rejecting a request needs no database query, so invalid requests put no load
-on the database.
+The endpoints respond with these HTTP statuses:
+
+- 200: Orderwright stored the event, or ignored an event that it does not need.
+- 400: The signature or body is invalid. These checks run no query, so invalid requests put no load on the database.
+- 503: The database is unavailable. The sender should retry.
 """
 
 import time

@@ -1,8 +1,8 @@
-"""Buy, refund and track shipping labels through the EasyPost API.
+"""Buy shipping labels, request label refunds and track parcels through the EasyPost API.
 
-A retry must not buy a second label, but EasyPost has no idempotency keys. The adapter therefore first creates an
-EasyPost shipment, which is free, and saves its ID in the database. Every retry uses that shipment, and EasyPost sells
-only one label per shipment.
+EasyPost has no idempotency keys, but it sells only one label per Shipment object. Before buying a label, the adapter
+creates a Shipment at no cost and saves its ID in Orderwright's database. A retry reuses the saved Shipment and
+therefore cannot buy a second label.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

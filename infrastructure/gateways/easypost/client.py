@@ -1,4 +1,4 @@
-"""HTTP client for EasyPost. It converts failures to the exceptions that determine whether a worker retries."""
+"""An HTTP client for EasyPost. When a request fails, the exception type tells the worker whether to retry."""
 
 from base64 import b64encode
 from contextlib import closing

@@ -1,4 +1,4 @@
-"""Store EasyPost shipment IDs in memory, so that the EasyPost adapter can be checked without a database."""
+"""Store EasyPost shipment IDs in memory, so that the EasyPost adapter can run without a database."""
 
 
 class MemoryShipments:

@@ -1,4 +1,4 @@
-"""The fields of EasyPost's API objects that the adapter reads."""
+"""Pydantic models for EasyPost's API responses. The models define only the fields that Orderwright uses."""
 
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Annotated

@@ -1,4 +1,7 @@
-"""Parse EasyPost webhooks, keeping only their IDs so that customer addresses are not stored."""
+"""Extract the event ID, event type and shipment ID from an EasyPost webhook.
+
+The parser discards the rest of the payload, which can contain a customer's address.
+"""
 
 from pydantic import ValidationError
 

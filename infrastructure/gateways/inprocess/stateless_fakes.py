@@ -1,8 +1,10 @@
 """Fake external services that always succeed and store nothing.
 
-They compute each returned ID from the request's idempotency key, so a retry gets the same ID in any process. Worker
-processes therefore need not share an instance. To simulate declined payments or failures in a single process, use
-`InProcessServices` instead.
+A fake derives the IDs in its response from the request's idempotency key. A retry therefore gets the same IDs, even if
+a different worker process sends it.
+
+To simulate declined payments or service failures, use `InProcessServices` instead. That class works only within a
+single process.
 """
 
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,7 @@
-"""Parse email addresses strictly, so that a malformed address never reaches the wrong recipient.
+"""Parse email addresses strictly, so that a malformed address cannot cause an email to go to the wrong person.
 
-Non-ASCII domains are encoded with IDNA 2008. Python's built-in codec implements IDNA 2003, which treats
-`straße.example` and `strasse.example` as the same domain.
+This module encodes non-ASCII domain names with the IDNA 2008 standard. It avoids Python's built-in IDNA 2003 codec,
+which would change `straße.example` to a different domain, `strasse.example`.
 """
 
 import re

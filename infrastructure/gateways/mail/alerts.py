@@ -1,4 +1,4 @@
-"""Send plain-text alerts to staff, using the same SMTP server and sender as customer emails."""
+"""Email plain-text alerts to staff. Alerts use the same SMTP server and From address as emails to customers."""
 
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender, mailbox

@@ -1,8 +1,8 @@
-"""Build MIME messages with a deterministic Message-ID, so that mail servers and clients can detect duplicates.
+"""Build the MIME message for an email.
 
-The Message-ID contains a hash of the idempotency key. The key itself is unsuitable: it has a colon after the order ID,
-and an email header parser truncates a Message-ID at a colon. All emails of an order would then share one ID. Some mail
-servers replace the Message-ID, so the hash is also sent in the `X-Order-Key` header.
+The Message-ID header contains a hash of the email's idempotency key. A resent email therefore has the same Message-ID,
+which lets mail servers and clients detect the duplicate. Some mail servers overwrite the Message-ID, so the
+`X-Order-Key` header carries the same hash.
 """
 
 from dataclasses import dataclass
@@ -35,6 +35,8 @@ class Message:
 def compose(
     email: RenderedEmail, *, key: str, sender: Sender, to: Mailbox, label: LabelDocument | None = None
 ) -> Message:
+    # The raw key has a colon after the order ID, and a header parser truncates a Message-ID at a colon. Without the
+    # hash, all emails of an order would therefore share one Message-ID.
     key_hash = sha256(key.encode()).hexdigest()[:40]
     needs_utf8 = not to.local_part.isascii()
     mail = EmailMessage(policy=SMTPUTF8 if needs_utf8 else SMTP)

@@ -1,8 +1,10 @@
-"""Send customer emails over SMTP.
+"""Send emails to customers over SMTP.
 
-Success means that the mail server accepted the email, which may still bounce to the sender address. SMTP offers no way
-to ask whether an earlier email was accepted. If the server's reply is lost, Orderwright therefore sends the email once
-more, and the customer may receive it twice.
+An email counts as sent when the mail server accepts it. Delivery can still fail later, in which case the bounce message
+goes to the shop's sender address.
+
+If the server's reply is lost, Orderwright cannot find out whether the server accepted the email. Orderwright then sends
+the email once more, so the customer may receive it twice.
 """
 
 import ssl

@@ -1,8 +1,10 @@
-"""Render emails from Jinja templates, for sending or for previews.
+"""Render the plain-text and HTML versions of an email from Jinja templates, for sending or for previews.
 
-The renderer looks for a plain-text template in the customer's language, then in the shop's language, then in English.
-The HTML part uses the same language. If the shop has customized the plain-text template, the renderer does not use the
-built-in HTML template, because the two parts would say different things.
+The renderer tries the customer's language, then the shop's language, then English. It uses the first language that has
+a plain-text template for the email.
+
+If the shop overrides the plain-text template but not the HTML template, the email has no HTML version. The built-in
+HTML would not match the shop's wording.
 """
 
 import re

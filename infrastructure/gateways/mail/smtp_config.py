@@ -1,9 +1,9 @@
-"""Parse and validate the SMTP server URL.
+"""Parse and validate the SMTP server URL, which has one of these forms.
 
-smtps://user@host:465       implicit TLS
-smtp://user@host:587        mandatory STARTTLS
-smtp://127.0.0.1:25         loopback, without TLS
-smtp+insecure://relay:25    explicit opt-out of TLS for a relay on a private network; login is not allowed
+smtps://user@host:465       The connection uses TLS from the start.
+smtp://user@host:587        The connection must switch to TLS with STARTTLS.
+smtp://127.0.0.1:25         A connection to the local machine uses no TLS.
+smtp+insecure://relay:25    The connection uses no TLS and no login. Use this form only on a private network.
 """
 
 import ssl

@@ -1,4 +1,4 @@
-"""Bounded pool of reusable SMTP connections, with a total deadline for each email.
+"""A size-limited pool of reusable SMTP connections. A timeout limits the total time spent sending each email.
 
 The pool never resends a failed email, because the job queue schedules all retries.
 """

@@ -1,8 +1,11 @@
 """A single SMTP session: connect, negotiate TLS, authenticate and send emails.
 
-Only the low-level commands of `smtplib` are used. Its connect, login and send methods have no total deadline, skip
-certificate verification by default, reject non-ASCII passwords, and raise the same error whether or not the server may
-have accepted the email.
+This module uses the low-level commands of `smtplib`, because the high-level methods have these problems:
+
+- They cannot limit the total duration of an operation.
+- They skip certificate verification by default.
+- They reject non-ASCII passwords.
+- Their errors do not show whether the server may have accepted the email.
 """
 
 import re

@@ -1,7 +1,7 @@
-"""Build the variables for email templates from a notification request.
+"""Build the template variables for an email to a customer.
 
-Customer input is reduced to one line, without control or bidirectional formatting characters. HTML escaping happens
-during rendering.
+This module removes line breaks, control characters and Unicode text-direction characters from values that the customer
+entered. It does not escape HTML, because the renderer does that later.
 """
 
 import re

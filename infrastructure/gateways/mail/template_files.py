@@ -1,8 +1,12 @@
-"""Load email templates once. Files in the shop's template directory override the built-in ones.
+"""Load the email template files into memory. The shop's own templates override the built-in ones.
 
-de/refunded.txt     plain-text email: a `Subject: ...` line, a blank line, then the body
-de/refunded.html    HTML version of the same email
-_layout.html        partial (leading `_`) to include or extend, at the top level or in a language directory
+Example paths in a template directory, where `de` is a language code:
+
+    de/refunded.txt     A plain-text email: a `Subject: ...` line, a blank line, then the body.
+    de/refunded.html    The HTML version of the same email.
+    _layout.html        A shared template that other templates include or extend.
+
+The name of a shared template starts with `_`. The file can be at the top level or in a language directory.
 """
 
 from collections.abc import Iterator, Mapping

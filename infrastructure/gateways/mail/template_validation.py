@@ -1,6 +1,7 @@
 """Validate email templates by rendering each one with sample data in every language.
 
-Validation also inspects the Jinja source for unknown names, because the sample data does not reach every branch.
+The sample data does not exercise every `if` branch of a template. This module therefore also scans each template's
+source for undefined names, such as a misspelled variable.
 """
 
 from collections.abc import Iterator

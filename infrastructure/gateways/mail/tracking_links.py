@@ -1,7 +1,10 @@
 """Build links to carriers' parcel tracking pages.
 
-A link uses the URL pattern that the shop configured for the parcel's carrier, or else the shop's default pattern. If
-the shop configured neither, built-in patterns cover common carriers such as DHL and UPS.
+A link uses the first of these URL patterns that exists:
+
+1. The pattern that the shop configured for the parcel's carrier.
+2. The shop's default pattern.
+3. Orderwright's built-in pattern for the carrier. Common carriers such as DHL and UPS have one.
 """
 
 import re

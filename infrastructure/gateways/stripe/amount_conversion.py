@@ -1,7 +1,8 @@
 """Convert amounts between ISO 4217 minor units, such as cents, and the units of Stripe's API.
 
-The units differ for a few currencies: Stripe uses two decimals for ISK and UGX, and none for MGA. In currencies with
-three decimals, Stripe requires the last digit to be 0. See docs.stripe.com/currencies.
+The units are the same for most currencies. Unlike ISO 4217, Stripe uses two decimal places for the currencies ISK and
+UGX, and zero decimal places for MGA. If a currency has three decimal places, Stripe requires the amount's last digit to
+be 0. See docs.stripe.com/currencies.
 """
 
 from orderwright.domain.currencies import EXPONENTS

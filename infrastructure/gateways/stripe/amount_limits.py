@@ -1,9 +1,9 @@
-"""Check Stripe's amount limits, so that an order that can never be paid is rejected on submission.
+"""Reject a submitted order if Stripe would never accept its total.
 
-The minimum and maximum apply only to orders that charge a saved card, because other customers have already paid at
-checkout. The minimums assume that Stripe pays the shop in the order's currency. This module does not check whether
-Stripe supports the currency, which depends on the country of the shop's account. See
-docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
+This module checks Stripe's minimum and maximum amounts only if Orderwright will charge a saved card. If the customer
+paid at checkout, Stripe has already accepted the amount.
+
+See docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
 """
 
 from orderwright.domain.errors import CommandRefused, Poison
@@ -27,13 +27,21 @@ _MIN_AMOUNTS = {
     "SEK": 300,
     "THB": 1000,
 }
+"""These minimums assume that the shop receives its Stripe payouts in the order's currency."""
 
 
 def validate_payable(amount: Money, token: str) -> None:
-    """Raise `CommandRefused` for an amount or token that Stripe would always reject."""
+    """Raise `CommandRefused` for an amount or token that Stripe would always reject.
+
+    This function does not check whether Stripe supports the currency, because support varies by the account's country.
+    """
     payment_method, currency = _validate_token(token), amount.currency
     if amount.amount % (step := amount_increment(currency)):
-        raise CommandRefused(f"Stripe accepts {currency} only in multiples of {step} (minor units)", field="total")
+        raise CommandRefused(
+            f"Stripe accepts {currency} only in multiples of {step}, counted in the currency's smallest unit; "
+            "round the order total to such a multiple",
+            field="total",
+        )
     units = to_stripe(amount)
     if not isinstance(payment_method, SavedMethod):
         return

@@ -1,6 +1,7 @@
-"""Recognize Stripe errors that reject a capture or refund for a business reason, such as a disputed charge.
+"""Recognize when Stripe rejects a capture or refund for a business reason, such as a disputed charge.
 
-Any other error means that Orderwright sent an invalid request. See docs.stripe.com/error-codes.
+If Stripe gives a reason that this module does not recognize, the module reports the request as invalid. See
+docs.stripe.com/error-codes.
 """
 
 from orderwright.domain.outside import Refused

@@ -1,8 +1,10 @@
-"""Capture Stripe payments (docs.stripe.com/payments/place-a-hold-on-a-payment-method).
+"""Capture authorized Stripe payments (docs.stripe.com/payments/place-a-hold-on-a-payment-method).
 
-Only some payments can be captured in several parts (Stripe's multicapture feature). For the others, Stripe releases the
-uncaptured amount after the first capture and rejects the parameter `final_capture=false`. If more captures will follow,
-this module therefore first asks Stripe whether the payment supports multicapture.
+Orderwright may need to capture a payment in several parts. It then first asks Stripe whether the payment supports this
+feature (multicapture).
+
+A payment without multicapture allows only one capture, after which Stripe releases the rest of the authorized amount.
+For such a payment, Stripe rejects a request to keep the authorization open (`final_capture=false`).
 """
 
 from datetime import datetime

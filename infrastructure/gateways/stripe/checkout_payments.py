@@ -1,7 +1,7 @@
-"""Verify Stripe payments made in the shop's checkout, and link them to their orders in Stripe's metadata.
+"""Verify a Stripe payment that a customer made at checkout, and write the order ID to the payment's metadata.
 
-The authorization made at checkout may expire or be too small for the order. Orderwright then requests a new
-authorization, which is possible only if the checkout saved the customer's payment method.
+The card authorization from the checkout may expire, or may not cover the order total. In either case, Orderwright needs
+a new authorization. It can request one only if the checkout saved the customer's payment method.
 """
 
 from collections.abc import Callable, Mapping

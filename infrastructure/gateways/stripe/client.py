@@ -1,6 +1,6 @@
 """Low-level Stripe API client. It sends form-encoded requests, parses the responses and never retries.
 
-The secret key is kept only in the connection pool's headers.
+The client passes the Stripe secret key to its connection pool as an HTTP header and keeps no other copy.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,8 @@
 """Classify Stripe card declines as hard (never retry) or soft (a retry may succeed).
 
-Stripe's retry recommendation (`advice_code`) decides if it is present. Otherwise, only the decline codes listed in this
-module are hard. See docs.stripe.com/declines/codes and docs.stripe.com/declines/card.
+If the decline includes Stripe's retry recommendation (`advice_code`), this module follows the recommendation.
+Otherwise, it looks up the decline code in a list of hard declines and treats any unlisted code as soft. See
+docs.stripe.com/declines/codes and docs.stripe.com/declines/card.
 """
 
 from orderwright.domain.outside import MUST_ACT, PaymentDeclined

@@ -117,7 +117,8 @@ class StripeGateway:
                 denied.append(name)
         if denied:
             raise Misconfigured(
-                f"the Stripe key cannot read {', '.join(denied)}: grant access under API keys in the Stripe Dashboard"
+                f"the Stripe key cannot read {', '.join(denied)}: open the API keys page of the Stripe Dashboard and"
+                " give the key access to these resources"
             )
 
     def close(self) -> None:

@@ -1,6 +1,7 @@
-"""Names of the metadata fields that Orderwright sets on Stripe objects to link them to orders.
+"""Names of the metadata fields that link a Stripe object, such as a payment or refund, to an order.
 
-Staff see these fields in the Stripe Dashboard, and Orderwright reads them to learn whether a request took effect.
+Orderwright sets these fields in its requests to Stripe. If a response is lost, Orderwright looks for the fields in
+Stripe to learn whether Stripe executed the request. Staff can also see the fields in the Stripe Dashboard.
 """
 
 from hashlib import sha256

@@ -1,8 +1,10 @@
-"""Decide which Stripe objects belong to this Orderwright installation, and to which of its orders.
+"""Determine which Orderwright installation and which order a Stripe object, such as a payment, belongs to.
 
-Several installations can share a Stripe account and use the same order IDs, so idempotency keys and Stripe metadata
-include an installation ID. Orderwright's database records which order owns each payment. Stripe metadata alone would
-let two orders claim the same payment, because it cannot be checked and updated atomically.
+Installations that share a Stripe account may use the same order IDs. To tell their orders apart, each installation adds
+its own ID to idempotency keys and Stripe metadata.
+
+Two orders must never use the same payment. Orderwright enforces this rule in its database, because Stripe cannot check
+and update metadata in one atomic operation.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Pydantic models for the Stripe objects that the adapter reads. Validation is strict; unknown fields are ignored."""
+"""Pydantic models for Stripe's API responses. The models reject values of the wrong type and ignore unknown fields."""
 
 from typing import Annotated, Generic, Literal, TypeVar
 

@@ -1,4 +1,7 @@
-"""List a Stripe account's payments with their totals, for reconciliation (docs.stripe.com/api/payment_intents/list)."""
+"""List the payments in a Stripe account, so that their amounts can be compared with Orderwright's records.
+
+See docs.stripe.com/api/payment_intents/list.
+"""
 
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -1,4 +1,7 @@
-"""Read the current state of a Stripe payment, including refunds and disputes, which its `status` field omits."""
+"""Read the current state of a payment from Stripe, including its refunds and disputes.
+
+Stripe's `status` field is not enough, because it does not change when a payment is refunded or disputed.
+"""
 
 from datetime import datetime
 

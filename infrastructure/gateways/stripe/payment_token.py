@@ -1,8 +1,8 @@
-"""Parse an order's Stripe payment token.
+"""Parse an order's Stripe payment token, which has one of these forms.
 
-pi_...              a PaymentIntent that the customer confirmed at checkout
-cs_...              the Checkout Session in which the customer paid
-cus_.../pm_...      a customer and a saved payment method, to be charged off-session
+pi_...            The ID of a PaymentIntent that the customer confirmed at checkout.
+cs_...            The ID of the Checkout Session in which the customer paid.
+cus_.../pm_...    A customer ID and the ID of a saved payment method that Orderwright will charge.
 """
 
 import re

@@ -1,6 +1,7 @@
 """Create and look up Stripe refunds (docs.stripe.com/refunds).
 
-A successful refund can still fail days later. Stripe reports that with a `refund.failed` webhook.
+Stripe may report a refund as successful and then, days later, change its status to failed. In that case, Stripe sends a
+`refund.failed` webhook.
 """
 
 from datetime import timedelta

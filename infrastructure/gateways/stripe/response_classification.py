@@ -1,6 +1,6 @@
 """Convert a Stripe API response to a validated object or an exception.
 
-The exception type tells the worker whether it can retry and whether Stripe may have executed the request. See
+The exception type tells the worker whether a retry is allowed and whether Stripe may have executed the request. See
 docs.stripe.com/error-low-level, docs.stripe.com/api/idempotent_requests and docs.stripe.com/rate-limits.
 """
 

@@ -1,7 +1,8 @@
-"""Parse Stripe events, from webhooks or the event list, and find the orders that they refer to.
+"""Parse Stripe events and find the order that each event refers to.
 
-Events arrive out of order, may be duplicated and describe past state, so Orderwright uses them only as a signal to
-fetch the payment's current state from Stripe. See docs.stripe.com/webhooks and /api/events/types.
+Events come from webhooks or from Stripe's Events API. They can arrive late, twice or in the wrong sequence. Orderwright
+therefore does not rely on the payment data in an event, and fetches the payment's current state from Stripe instead.
+See docs.stripe.com/webhooks and docs.stripe.com/api/events/types.
 """
 
 from collections.abc import Iterator

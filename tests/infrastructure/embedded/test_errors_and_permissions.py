@@ -167,6 +167,6 @@ def test_root_without_user_namespaces_gets_an_error_for_an_inaccessible_director
     monkeypatch.setattr(os_account, "user_namespaces_work", lambda: False)
     public_directory.chmod(0o700)
     with pytest.raises(
-        Misconfigured, match=f"`nobody` cannot access {public_directory}: choose another data directory"
+        Misconfigured, match=f"`nobody` cannot access {public_directory}. Choose another data directory"
     ):
         EmbeddedPostgres(public_directory / "inner" / "server").start()

@@ -65,7 +65,7 @@ def test_inconsistent_settings_are_rejected(given: dict[str, Any], problem: str)
 
 
 def test_unreadable_certificate_fails_at_construction(tmp_path: Path) -> None:
-    with pytest.raises(Misconfigured, match="etcd_ca, etcd_cert or etcd_key cannot be used: No such file"):
+    with pytest.raises(Misconfigured, match=r"cannot be used: No such file.*etcd_ca, etcd_cert and etcd_key"):
         Etcd(build_config("etcds://one", ca=tmp_path / "none.pem"))
 
 

@@ -61,7 +61,7 @@ def test_uncaptured_payment_holds_funds_unless_failed_or_cancelled(tmp_path: Pat
 @pytest.mark.parametrize(
     ("row", "reason"),
     [
-        ("ch_1,,2026-03-02 09:15,many,,eur,Paid,true,,", "line 2: Amount: must be an amount of EUR"),
+        ("ch_1,,2026-03-02 09:15,many,,eur,Paid,true,,", "line 2: Amount: must be an amount in EUR"),
         ("ch_1,,2026-03-02 09:15,0.500,,eur,Paid,true,,", "line 2: Amount"),
         ("ch_1,,2026-03-02 09:15,5,,eur,Paid,maybe,,", "line 2: the `Captured` column must be true or false"),
         (",,2026-03-02 09:15,5,,eur,Paid,true,,", "line 2: a captured payment has an empty `id` column"),

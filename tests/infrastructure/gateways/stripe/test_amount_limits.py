@@ -12,8 +12,8 @@ CHECKOUT_TOKEN, SAVED_CARD_TOKEN = "pi_1", "cus_1/pm_1"
 @pytest.mark.parametrize(
     ("amount", "currency", "token", "message"),
     [
-        (1234, "KWD", CHECKOUT_TOKEN, "total: Stripe accepts KWD only in multiples of 10 "),
-        (50050, "MGA", CHECKOUT_TOKEN, "total: Stripe accepts MGA only in multiples of 100 "),
+        (1234, "KWD", CHECKOUT_TOKEN, "total: Stripe accepts KWD only in multiples of 10,"),
+        (50050, "MGA", CHECKOUT_TOKEN, "total: Stripe accepts MGA only in multiples of 100,"),
         (10**12, "EUR", SAVED_CARD_TOKEN, "total: the order total exceeds Stripe's maximum charge amount for EUR"),
         (10**10, "ISK", SAVED_CARD_TOKEN, "total: the order total exceeds Stripe's maximum charge amount for ISK"),
         (49, "EUR", SAVED_CARD_TOKEN, "total: the order total is below Stripe's minimum charge amount for EUR"),
