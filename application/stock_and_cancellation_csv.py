@@ -81,7 +81,8 @@ class StockTable:
                 is_footnote = not quantity and (not label or _FOOTNOTE.fullmatch(label))
                 if not (is_total or is_footnote):
                     raise CommandRefused(
-                        f"{missing} is empty; fill it in, and unmerge any merged spreadsheet cells", field=location
+                        f"{missing} is empty; enter a value. If the spreadsheet has merged cells, unmerge them first",
+                        field=location,
                     )
                 table.warn(f"{location} has no {missing} and was skipped as a total or footnote")
                 continue

@@ -1,6 +1,6 @@
 """Events that record an operator's decision about a dead-lettered broker message, such as to retry or discard it.
 
-Each dead letter has its own event stream, because a message does not always belong to an order.
+A broker message does not always belong to a customer order, so each dead-lettered message has its own event stream.
 """
 
 from datetime import datetime

@@ -1,7 +1,7 @@
 """The Decider pattern (Jérémie Chassaing): an aggregate defined by an initial state, `decide` and `evolve`.
 
 `decide(command, state)` returns new events or raises `CommandRefused`. It returns no events if there is nothing to do,
-as for a duplicate command. `evolve(state, event)` returns the next state and never rejects an event.
+for example when the command is a duplicate. `evolve(state, event)` returns the next state and never rejects an event.
 """
 
 from collections.abc import Callable, Iterable, Sequence

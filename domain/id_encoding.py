@@ -1,4 +1,4 @@
-"""Validate order IDs and SKUs, and encode them for use in stream names, locks and tables.
+"""Validate order IDs and SKUs, and encode them for use in event stream names, lock names and database rows.
 
 Internal code uses only encoded IDs. Encode an ID when it enters the system, and decode it only for output.
 """

@@ -1,7 +1,10 @@
-"""Recognize a shop's order that was already imported under another order ID, such as with another ID prefix.
+"""Detect that an order from a shop was already imported under a different order ID.
 
-Two shops can have the same name, such as "Shopify", and use the same order number. The order must therefore also have
-the same order time, or the same goods and shipping address.
+This happens, for example, when a user repeats an import with a different ID prefix.
+
+A matching shop name and order number do not prove that two orders are the same, because two shops can share a name,
+such as "Shopify". One more condition must hold: either the order times match, or the goods and the shipping address
+both match.
 """
 
 from collections.abc import Callable, Iterable

@@ -1,7 +1,8 @@
 """Submit a large order file using several processes.
 
 The parent process reads the file and distributes batches of orders. Child processes validate and encrypt the batches in
-parallel. They commit the batches in file order, because earlier orders get scarce stock first.
+parallel. The child processes commit the batches in the same sequence as in the file. The sequence matters when stock is
+low, because earlier orders get stock first.
 """
 
 import os

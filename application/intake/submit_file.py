@@ -1,8 +1,8 @@
 """Read orders from a file and submit them to the pipeline, using bounded memory.
 
-A background thread reads and parses while the main thread waits for the database. A rejected line is reported with its
-number, field and reason, and does not stop the rest. Submission is idempotent, so a user can submit the same file again
-after an interruption.
+A background thread reads and parses while the main thread waits for the database. If a line is rejected, the report
+shows the line number, the invalid field and the reason. The remaining lines are still submitted. Submission is
+idempotent, so a user can submit the same file again after an interruption.
 """
 
 import threading

@@ -1,8 +1,8 @@
 """Decide which partitions of work each process should own, so that the work is divided evenly.
 
-Each process computes its own quota of partitions, without communicating with the others. It releases partitions above
-the quota and takes unowned partitions until it reaches the quota. Few partitions change owner when a process starts or
-stops.
+Each process computes its own quota of partitions, without communicating with the others. A process that owns more than
+its quota releases the extra partitions. A process that owns less than its quota takes unowned partitions. Only a few
+partitions change owner when a process starts or stops.
 """
 
 from collections import Counter

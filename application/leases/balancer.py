@@ -1,4 +1,4 @@
-"""Distribute partitions of work evenly across a group of processes, such as those that update projections.
+"""Distribute partitions of work evenly across a group of processes, such as the processes that update projections.
 
 A process owns a partition while it holds that partition's lease (a lock that expires). Each process polls the leases
 every 250 to 500 ms, so the group rebalances within about a second after a process starts or is killed.

@@ -3,8 +3,8 @@
 Use `with leases.hold("projector:order_summary") as lease:` to hold a lease for the duration of a block.
 
 A process can lose a lease at any time, for example during a long pause. Call `lease.guard(connection)` in each database
-transaction that the lease protects; it raises `LeaseLost` if the lease has a new owner. Before any other side effect,
-check `lease.trusted()`, which returns False shortly before the lease can expire.
+transaction that the lease protects. The call raises `LeaseLost` if the lease has a new owner. Before a side effect
+outside the database, check `lease.trusted()`. That method returns False once the lease is close to expiring.
 """
 
 import threading

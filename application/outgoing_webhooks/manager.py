@@ -1,4 +1,4 @@
-"""Manage outgoing webhooks: add, change and test endpoints, and list or resend deliveries."""
+"""Add, change and test the endpoints of outgoing webhooks. List and resend webhook deliveries."""
 
 from collections.abc import Callable, Sequence
 from contextlib import closing

@@ -1,7 +1,7 @@
 """The payload schemas of outgoing webhooks.
 
-Users depend on these schemas, so fields may be added but never renamed, removed or changed. Payloads are stored
-unencrypted, so they must not contain personal data or free-text notes.
+Users depend on these schemas, so never rename, remove or change an existing field. Adding a field is safe. Payloads are
+stored unencrypted, so they must not contain personal data or free-text notes.
 """
 
 from msgspec import Struct

@@ -1,4 +1,4 @@
-"""Interface for notifying an idle process of newly stored events, so that it does not have to poll."""
+"""Interface for notifying an idle process of newly stored events, so that the process does not have to poll."""
 
 from collections.abc import Callable
 from typing import Protocol

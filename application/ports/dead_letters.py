@@ -1,8 +1,11 @@
-"""Interface for storing dead letters, with its record and filter types.
+"""Interface and data types for storing and querying dead letters.
 
-A dead letter is a failed job or a rejected message. It is stored as a row with its state, last error and body. When an
-operator acts on it, one transaction updates the row and records an event. For a job, the event belongs to the job's
-order. A message may have no order, so its events go to a separate stream.
+A dead letter is a failed job or a rejected message. The database stores one row per dead letter, with its state, last
+error and body. When an operator retries or discards a dead letter, one transaction updates the row and records an
+event.
+
+Events about a failed job are stored with the customer order that the job belongs to. A rejected message does not always
+belong to a customer order, so each rejected message has its own event stream.
 """
 
 from collections.abc import Callable, Mapping, Sequence

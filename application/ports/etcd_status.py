@@ -1,4 +1,7 @@
-"""Status types for an etcd cluster. They are separate from the adapter so that importing them loads no etcd client."""
+"""Data types that describe the status of an etcd cluster.
+
+The types are defined outside the etcd adapter, so that code can import them without loading the etcd client.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,7 @@
 """Data types for incoming webhooks from external services.
 
-A webhook never changes an order directly. It only prompts a worker to ask the service for the current status. Workers
-also poll for that status, so a lost webhook only delays the update.
+A webhook never changes an order directly. The webhook only prompts a worker to fetch the current status from the
+external service. Workers also poll the service regularly. If a webhook is lost, the next poll updates the order.
 """
 
 from datetime import datetime

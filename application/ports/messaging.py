@@ -1,8 +1,10 @@
 """Interfaces for publishing to and consuming from a message broker.
 
-The interfaces make two guarantees: the broker has accepted a message when `publish` returns, and it redelivers
-unacknowledged messages. Jobs are stored in the database, and messages to workers only announce them. A lost,
-duplicated, late or reordered announcement therefore never loses an order.
+The interfaces make two guarantees. When `publish` returns, the broker has accepted the message. If a consumer does not
+acknowledge a message, the broker delivers the message again.
+
+Jobs are stored in the database. A message only notifies a worker that a job exists. The job therefore still runs if the
+message is lost, duplicated, delayed or delivered out of sequence.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

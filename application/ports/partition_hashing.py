@@ -1,8 +1,9 @@
 """Assign orders and stock to partitions by hash, so that several processes can share the work.
 
-The zero-based partition number comes from the first 24 bits of the SHA-256 of the order ID or, for stock, of the
-warehouse and SKU. A test checks that these functions agree with their SQL equivalents in the migration
-0009_partitions.sql. The hash must never change, because all processes and the database use it to divide work.
+An order is hashed by its order ID. Stock is hashed by its warehouse and SKU. The partition number is the first 24 bits
+of the SHA-256 hash, modulo the number of partitions. A test checks that these functions agree with their SQL
+equivalents in the migration 0009_partitions.sql. The hash must never change, because all processes and the database use
+it to divide work.
 """
 
 import hashlib

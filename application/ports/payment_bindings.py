@@ -1,7 +1,7 @@
-"""Interface for recording which order each payment at the payment provider belongs to.
+"""Interface for payment bindings. A binding links a payment at the payment provider to the order that it pays for.
 
-This link is called a binding. The event store creates it in the transaction that stores the first event that refers to
-the payment, and it never changes.
+When an event refers to a payment for the first time, the event store saves the event and the binding in one
+transaction. A binding never changes.
 """
 
 from collections.abc import Mapping, Sequence

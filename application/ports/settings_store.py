@@ -1,10 +1,12 @@
 """Interface for runtime settings, stored as one versioned document that all processes share.
 
-The document holds only overrides; other settings keep their startup values. Each change replaces the whole document
-under the next version, records its author and reason, and stays in the history permanently. A rollback is a new change
-with an old version's values. Of two concurrent changes, the second fails with `StaleVersion`.
+The document holds only the settings that were overridden at runtime. All other settings keep their startup values.
 
-The store does not interpret values. Both writers and readers validate them.
+Each change saves a new version of the whole document, with the author and the reason for the change. The store keeps
+every version permanently. A rollback copies the values of an old version into a new version. If two writers change the
+same version concurrently, the second writer gets a `StaleVersion` error.
+
+The store does not validate the setting values. Callers validate the values before writing and after reading.
 """
 
 import json

@@ -1,6 +1,6 @@
 """Interfaces for storing shipping label files and the shipment IDs that a carrier assigns.
 
-Both are stored outside the event log, under the idempotency key of the request that bought the label.
+The files and IDs are stored outside the event log. Their lookup key is the idempotency key of the label purchase.
 """
 
 from typing import NamedTuple, Protocol

@@ -1,8 +1,11 @@
 """Interfaces for the event store and the job queue, which are updated in one transaction.
 
-An `AppendRequest` atomically stores new events, completes jobs and schedules further jobs. The store rejects it if an
-event stream has changed since the caller read it, or if another worker has taken over one of the jobs. `append` sends
-many requests in one round trip. A rejected request does not affect the others, unless they depend on its events.
+An `AppendRequest` atomically stores new events, completes jobs and schedules further jobs. The store rejects the
+request if an event stream has changed since the caller read that stream. The store also rejects the request if another
+worker has taken over one of the jobs.
+
+`append` sends many requests in one round trip. If one request is rejected, the requests that depend on its events also
+fail. The remaining requests are not affected.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The request and the result of printing a batch of parcels."""
+"""Request and result types for printing the labels or packing slips of several parcels at once."""
 
 import re
 from collections.abc import Sequence
@@ -25,8 +25,8 @@ class Selection:
         count = len(self.orders) + len(self.parcels)
         if self.pick_list == bool(count):
             raise CommandRefused(
-                "choose what to print: either specific orders or parcels, or the pick list (all parcels waiting to "
-                "ship), but not both"
+                "choose what to print: either the pick list (all parcels waiting to ship) or your own selection of "
+                "orders and parcels. You cannot combine the pick list with a selection"
             )
         if self.warehouse and not self.pick_list:
             raise CommandRefused(

@@ -1,4 +1,7 @@
-"""Render packing slips and SVG labels as self-contained HTML files. Browsers can display addresses in any language."""
+"""Render packing slips and SVG labels as self-contained HTML files.
+
+The format is HTML because a browser can display postal addresses in any language.
+"""
 
 from base64 import b64encode
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Select parcels, build one file of their labels or packing slips, and log the access to personal data."""
+"""Build one printable file with the labels or packing slips of the selected parcels.
+
+These documents contain personal data, so this module logs the access.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

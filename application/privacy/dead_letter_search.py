@@ -1,6 +1,7 @@
-"""Find the messages in the dead-letter queue that mention a customer, for GDPR erasure and export.
+"""Find dead-lettered messages that mention a customer, so that a GDPR erasure or export can include those messages.
 
-These messages never became orders and are not linked to a customer, so this module searches their text.
+The pipeline rejected these messages, so no stored order links them to a customer. This module therefore searches the
+message text.
 """
 
 import re

@@ -1,7 +1,8 @@
-"""Encrypt the personal data that earlier releases stored in plaintext: orders, notes and dead letters.
+"""Encrypt the plaintext personal data that earlier releases stored in orders, notes and dead letters.
 
-Each event is replaced by its equivalent in the current schema, so every stream yields the same state as before. The
-migration runs while orders are being processed. If it is interrupted, rerun it to resume.
+This migration replaces each old event with an equivalent event in the current schema. Replaying the events produces the
+same state as before. The pipeline can keep processing orders during the migration. To resume an interrupted migration,
+run it again.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

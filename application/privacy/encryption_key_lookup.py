@@ -1,7 +1,7 @@
 """Find all encryption keys of a customer.
 
-A customer can have several keys. Each guest checkout has its own key, and data stored after a GDPR erasure has started
-gets a new key.
+A customer can have several keys. Each guest checkout has its own key. Also, once a GDPR erasure has started, any new
+data about the customer is encrypted with a new key.
 """
 
 from collections.abc import Iterator, Sequence
@@ -79,8 +79,8 @@ class CustomerFinder:
         name = self.key_store.customer_ids([owner]).get(owner, owner)
         if name != owner:
             raise CommandRefused(
-                f"order {decode_id(order_id)} is not a guest order: use the customer ID {name!r} instead of the "
-                "order ID"
+                f"order {decode_id(order_id)} is not a guest order; identify the customer by the customer ID {name!r}, "
+                "not by the order ID"
             )
         return CustomerMatch(owners=(owner,), identifiers=(decode_id(order_id),))
 

@@ -1,7 +1,7 @@
-"""GDPR erasure by crypto-shredding: destroy a customer's keys, which makes their encrypted data unreadable.
+"""Erase a customer's personal data under the GDPR by destroying the keys that decrypt the data (crypto-shredding).
 
-The erasure is refused if the customer has open orders or returns, or is owed money. If it is interrupted, an operator
-can safely repeat it.
+The erasure is refused if the customer has an open order, has an open return or is owed money. An operator can safely
+repeat an interrupted erasure.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -107,8 +107,8 @@ class Eraser:
         owners = customer.owners
         if any(identifier.casefold() in str(self.operator.reason).casefold() for identifier in customer.identifiers):
             raise CommandRefused(
-                "must not identify the customer: the reason that you enter is kept in the erasure log, so remove "
-                "any customer ID, order ID or email address from the text",
+                "the reason must not identify the customer, because the erasure log keeps this text; remove "
+                "any customer ID, order ID or email address from the reason",
                 field="reason",
             )
         if owners:

@@ -1,8 +1,11 @@
-"""The log of GDPR erasures. It is kept outside the database, so that erasures can be repeated after a backup restore.
+"""The log of GDPR erasures.
 
-Each line records who erased a customer's data and why. It identifies the customer only by pseudonyms and keyed hashes.
-The hashing key is encrypted with the installation's master encryption key, so back up the log together with the master
-key.
+Restoring a database backup can bring erased data back. The log is a file outside the database, so it survives the
+restore and shows which erasures to repeat.
+
+Each line records who erased a customer's data and why. The line identifies the customer only by pseudonyms and keyed
+hashes. The hashing key is encrypted with the installation's master key. A backup of the log is therefore usable only if
+you also back up the master key.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Find customers whose encryption keys were destroyed by a GDPR erasure but came back with a restored backup."""
+"""Find customers whose GDPR erasure was undone because a database restore brought back their encryption keys."""
 
 from collections.abc import Iterator
 

@@ -1,7 +1,7 @@
 """The event envelope passed to projections: a recorded event with its stream name already parsed.
 
-It omits most event metadata, because rebuilding a projection creates millions of envelopes and does not need that
-metadata.
+The envelope omits most event metadata, because rebuilding a projection creates millions of envelopes and does not need
+that metadata.
 """
 
 from datetime import datetime

@@ -1,7 +1,8 @@
-"""Derive from an order's events the problems that need an operator's attention, such as a payment dispute.
+"""Find an order's problems, such as a payment dispute, from its events. These problems need an operator's attention.
 
-Most orders have only routine events, such as a successful payment, and the projection skips them. Once an order has an
-event that is not routine, the projection recomputes its problems from its full history whenever the order changes.
+Most orders have only routine events, such as a successful payment. The projection skips those orders. After an order's
+first non-routine event, the projection reads the order's full history on every change and recomputes the order's
+problems.
 """
 
 from bisect import bisect_left

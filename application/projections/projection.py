@@ -1,4 +1,4 @@
-"""The base class of all projections, built-in and custom, and the decorator that marks event handlers."""
+"""The `Projection` base class and the `@handles` decorator, which built-in and custom projections both use."""
 
 import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -62,7 +62,7 @@ def handles(*event_types: type) -> Callable[[Handler], Handler]:
 
     def mark(method: Handler) -> Handler:
         if inspect.iscoroutinefunction(method) or inspect.isgeneratorfunction(method):
-            raise Misconfigured(f"{method.__qualname__}: a handler cannot be async or a generator")
+            raise Misconfigured(f"{method.__qualname__}: an event handler cannot be async or a generator")
         vars(method).setdefault("handled_events", set()).update(event_types)
         return method
 

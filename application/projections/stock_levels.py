@@ -1,4 +1,4 @@
-"""The stock projection, which keeps one row per SKU and warehouse, and one row per backorder."""
+"""The stock projection, which keeps one row for each SKU in each warehouse, and one row per backorder."""
 
 from collections.abc import Iterable, MutableMapping
 from dataclasses import dataclass, field

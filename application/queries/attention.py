@@ -1,6 +1,7 @@
 """List the problems that need an operator's attention.
 
-The list covers problems with individual orders, failed jobs and messages, stalled orders and tripped circuit breakers.
+The list covers failed jobs, rejected messages, stalled orders, tripped circuit breakers and order-specific problems
+such as payment disputes.
 """
 
 from collections.abc import Callable, Iterator, Sequence

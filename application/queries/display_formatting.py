@@ -1,4 +1,4 @@
-"""Format durations, amounts and the names of steps and services for the CLI and the dashboard."""
+"""Format values for the CLI and the dashboard: durations, amounts, pipeline step names and service names."""
 
 from collections.abc import Mapping
 

@@ -1,4 +1,4 @@
-"""List and count queued jobs, and find open orders that are stuck because they have no job."""
+"""List and count queued jobs. Also find open orders that are stuck because no job is queued to process them."""
 
 from dataclasses import dataclass, replace
 from typing import Protocol

@@ -91,7 +91,7 @@ def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -
     if not includes(as_of, placed := events[0]):
         raise CommandRefused(
             f"order {decode_id(order_id)} did not exist yet at the requested time: it was placed at "
-            f"{format_time(placed.recorded_at)}, event log position {placed.position}"
+            f"{format_time(placed.recorded_at)} (event log position {placed.position})"
         )
     return list(takewhile(lambda recorded: includes(as_of, recorded), events))
 

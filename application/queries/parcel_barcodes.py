@@ -1,9 +1,13 @@
-"""The number in a packing slip's barcode, and the lookup of a scanned number.
+"""Generate the barcode number for a packing slip, and find the parcel that a scanned number belongs to.
 
-An order ID can be too long for a barcode, and keyboard-style scanners mistype symbols and accents, so the barcode
-holds only digits: the position of the parcel's first event, then a checksum of its stream name. The checksum rejects
-typing errors, other barcodes, and positions that were reused after a database restore. Printed slips depend on this
-format, so it must not change.
+The barcode holds a number instead of the order ID. An order ID can be too long for a barcode, and scanners that emulate
+a keyboard often garble symbols and accents.
+
+The number has two parts: the event log position of the parcel's first event, and a checksum of the name of the parcel's
+event stream. The checksum detects typing errors and unrelated barcodes. It also detects an outdated slip whose position
+belongs to a different parcel after a database restore.
+
+Do not change this format, because slips that are already printed must still scan.
 """
 
 import re

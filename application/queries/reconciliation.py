@@ -1,6 +1,7 @@
 """Find differences between the pipeline's own records and external records.
 
-Recorded payments are compared with the payment gateway's transactions, and stock levels with a physical stock count.
+This module compares recorded payments with the payment gateway's transactions. It also compares recorded stock levels
+with a physical stock count.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,8 @@
 """Reconcile recorded payments with a file exported from the payment gateway's dashboard.
 
-The export is held in memory, one small record per payment; events are read in pages. A recorded payment is reported as
-missing only if it falls within the period that the export covers.
+This module holds the export in memory, as one small record per payment, and reads the event log in batches. The export
+covers a limited period. A payment that the pipeline recorded outside that period is not reported as missing from the
+export.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -68,7 +69,7 @@ class ExportReconciler:
             ):
                 raise CommandRefused(
                     "the export has no PaymentIntent ID column: export the payments from Stripe again and include "
-                    "this column, or omit --statement to use Stripe's API"
+                    "this column. Alternatively, omit --statement to fetch the payments from Stripe's API"
                 )
             if oldest <= authorization.authorized.at <= newest:
                 yield exported_payments.missing_from_export(authorization)

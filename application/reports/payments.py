@@ -1,6 +1,7 @@
 """The payments report: one row per capture, refund or chargeback.
 
-The report uses the same captured and refunded amounts that reconciliation checks against the payment provider.
+The report and payment reconciliation use the same captured and refunded amounts. Reconciliation compares those amounts
+with the payment provider's records.
 """
 
 from collections import defaultdict

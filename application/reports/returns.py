@@ -1,4 +1,7 @@
-"""The product returns report: one row per order line for each step of a return, such as its request or receipt."""
+"""The product returns report.
+
+A return has several steps, such as being requested and being received. Each step adds one row per order line.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date

@@ -1,8 +1,10 @@
 """Edit live (runtime-changeable) settings, validating each change and recording its author and reason.
 
-If someone else changes the settings at the same time, the editor applies the edit on top of that change. It fails
-instead if the operator asked to edit a specific version. If the settings store does not confirm a write, the editor
-retries with the same request ID, so the edit is applied only once.
+If another operator saves a change first, the editor reapplies the edit to the new version of the settings. However, if
+the caller specified which version to edit, the edit fails.
+
+If the settings store does not confirm a write, the editor retries with the same request ID, so the edit is applied only
+once.
 """
 
 import json

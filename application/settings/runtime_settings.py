@@ -1,8 +1,8 @@
 """Validate live (runtime-changeable) settings and merge them over a process's startup settings.
 
-A live setting overrides the startup setting of the same name and has the same valid range. Additional live settings let
-operators pause pipeline steps, set rate limits and stop accepting orders. Validation does not convert types: for
-example, it rejects `true` where a number is expected.
+A live setting overrides the startup setting of the same name and has the same valid range. Some live settings have no
+startup equivalent. These let operators pause pipeline steps, set rate limits and stop accepting orders. Validation does
+not convert types: for example, it rejects `true` where a number is expected.
 """
 
 import json

@@ -1,7 +1,10 @@
-"""Define the startup settings and load them. This is the only module that reads settings from the environment.
+"""Define the startup settings and load them. This is the only module that reads settings from environment variables.
 
-Precedence: flags > environment > `orderwright.toml` > defaults. An unknown key is an error that suggests the closest
-valid name. A secret can be read from a file named by `ORDERWRIGHT_<NAME>_FILE`, or `<name>_file` in `orderwright.toml`.
+The sources, from highest to lowest precedence, are command-line flags, environment variables, `orderwright.toml` and
+defaults. An unknown setting name causes an error, and the error message suggests the closest valid name.
+
+To read a secret from a file, put the file's path in the environment variable `ORDERWRIGHT_<NAME>_FILE`. Alternatively,
+set `<name>_file` in `orderwright.toml`.
 """
 
 import json
@@ -523,8 +526,8 @@ def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
                 layer[name] = json.loads(text)
             except (ValueError, RecursionError):
                 raise Misconfigured(
-                    f"{name} ({origin}): must be JSON. Alternatively, write this setting in {FILE} as a TOML table "
-                    "or array"
+                    f"{name} ({origin}): the value is not valid JSON. Correct the JSON, or define this setting in "
+                    f"{FILE} as a TOML table or array"
                 ) from None
 
 
@@ -581,7 +584,7 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
         field = name.removeprefix(PREFIX).lower()
         if name.startswith(PREFIX) and field in _accepted_names():
             if "\n" in text or "\0" in text:
-                raise Misconfigured(f"environment {name}: must not contain a line break or NUL character")
+                raise Misconfigured(f"environment variable {name}: must not contain a line break or NUL character")
             layer[field] = text
     return layer
 

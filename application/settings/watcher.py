@@ -1,8 +1,9 @@
 """Watch the store of live (runtime-changeable) settings and notify listeners of changes.
 
-At startup, a process uses the newer of the stored settings and its own copy on disk. A background thread then applies
-each new version and saves it to disk. The process keeps its current settings if a new version is invalid or the store
-is unavailable. It also keeps them if the store goes back to an older version, for example after a backup restore.
+Each process caches the settings on disk. At startup, the process compares the cached version with the version in the
+store and uses the newer one. A background thread then applies each new version and saves it to disk. The process keeps
+its current settings if a new version is invalid or the store is unavailable. The process also keeps its current
+settings if the store goes back to an older version, for example after a backup restore.
 """
 
 import threading

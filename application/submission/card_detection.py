@@ -1,8 +1,9 @@
 """Detect payment card numbers and security codes in free-text fields.
 
-One in ten long numbers passes the Luhn check by chance, so a match must also have a prefix and length that card issuers
-actually use. Its digits must be ungrouped, or grouped as on a card with a consistent separator. These rules avoid false
-matches on phone numbers, dates and product IDs. Non-ASCII digits are also recognized.
+A card number must pass the Luhn checksum, but one in ten random numbers passes too. The detector therefore also
+requires a prefix and length that card issuers use. If the number contains separators, they must all be the same and
+must group the digits as on a printed card. These rules avoid false matches on phone numbers, dates and product IDs.
+Non-ASCII digits are also recognized.
 """
 
 import re

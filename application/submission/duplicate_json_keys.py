@@ -1,4 +1,7 @@
-"""Detect duplicate keys in a submitted JSON order. They are rejected because parsers disagree on which value to use."""
+"""Detect duplicate keys in a submitted JSON order.
+
+The pipeline rejects such an order, because JSON parsers disagree on which of the values to use.
+"""
 
 import json
 from collections.abc import Sequence

@@ -1,6 +1,7 @@
 """Generate the JSON Schema of an order submission.
 
-Rules that JSON Schema cannot express (totals, duplicate keys, card data) are stated in its description.
+JSON Schema cannot express the rules about totals, duplicate keys and card data. The generated schema explains those
+rules in its `description` field.
 """
 
 from pathlib import Path

@@ -1,6 +1,6 @@
 """Normalize harmless irregularities in orders: byte order marks, UTF-16, line breaks and empty optional fields.
 
-Only documents that fail strict validation are normalized, so valid orders incur no cost.
+Normalization runs only after an order fails strict validation, so it does not slow down valid orders.
 """
 
 import re

@@ -1,7 +1,7 @@
 """Validate the free-text notes that operators attach to their actions.
 
-Like the note on a submitted order, these notes are stored with the order. They must therefore pass the same checks,
-such as containing no card number.
+An operator's note is stored with the order, so it must pass the same checks as the note field of a submitted order. For
+example, a note must not contain a payment card number.
 """
 
 from pydantic import TypeAdapter, ValidationError

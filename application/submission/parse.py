@@ -1,8 +1,8 @@
 """Parse raw bytes into a validated order submission.
 
-The parser validates the JSON against the Pydantic order schema. If that fails, it fixes harmless irregularities, such
-as a byte order mark, and tries again. It then rejects duplicate keys, incorrect totals and payment card numbers. A
-limit on the document size bounds the parsing time.
+The parser validates the JSON against the Pydantic order schema. If validation fails, the parser fixes harmless
+irregularities, such as a byte order mark, and validates again. Finally, the parser rejects any order that has a
+duplicate key, an incorrect total or a payment card number. A limit on the document size bounds the parsing time.
 """
 
 import re

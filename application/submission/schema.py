@@ -3,7 +3,8 @@
 Validation is strict because accepted data is stored permanently. The models reject unknown fields, oversized values and
 control characters. Amounts are integers in minor currency units, such as cents.
 
-The models validate individual fields. Use `parse_order`, which also checks the document as a whole.
+The models validate only individual fields. To validate a whole order, call `parse_order` instead of using the models
+directly.
 """
 
 from datetime import datetime

@@ -1,7 +1,7 @@
 """Validate an order's total, and distribute its order-level tax and discount over the order lines.
 
-The adjusted lines, shipping and fees add up exactly to the total. Charging or cancelling part of an order therefore
-causes no rounding errors.
+After this distribution, the line amounts plus shipping and fees equal the order's total exactly. Charging or cancelling
+part of an order therefore causes no rounding errors.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,7 @@
 """Turn pydantic's validation errors for a submitted order into a field name and a readable reason.
 
-Error messages are logged, stored and emailed, so they never include submitted values, which could contain a card
-number. An error repeats only two things from the submission: the order ID, and the name of an unknown field if that
+Error messages are logged, stored and emailed. They omit submitted values, because a value could contain a card number.
+There are two exceptions. An error can include the order ID. It can also include the name of an unknown field, if that
 name looks like an ordinary identifier.
 """
 

@@ -9,9 +9,9 @@
                 raise
         stop.wait(backoff.next_delay())     # or time.sleep, if there is no stop event
 
-Jitter keeps processes that failed together from retrying together. Use `Backoff` in a thread that must wait for the
-database or broker to become available. Retries of jobs are scheduled in the database instead; see
-`application/engine/retry.py`.
+Jitter randomizes the delays, so that processes that failed at the same time do not all retry at the same time. Use
+`Backoff` in a thread that must wait for the database or broker to become available. Failed jobs do not use `Backoff`.
+Their retries are scheduled in the database; see `application/engine/retry.py`.
 """
 
 from collections.abc import Callable

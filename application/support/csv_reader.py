@@ -1,4 +1,4 @@
-"""Read CSV files as spreadsheets export them. Ambiguous input raises an error with the line number and the cause."""
+"""Read CSV files exported from spreadsheets. Ambiguous input raises an error with the line number and the cause."""
 
 import csv
 import re
@@ -171,7 +171,9 @@ class Table:
         for number, line in enumerate(titles, 1):
             cells = _split(line, header.delimiter)
             if header.resembles_data(cells):
-                raise CommandRefused("this row is above the header; move the header to the top", field=self._at(number))
+                raise CommandRefused(
+                    "this row is above the header; move the header row to the top of the file", field=self._at(number)
+                )
             if any(cells) and not line.startswith("sep="):
                 self.warn(f"{self._at(number)} is above the header and was skipped")
 
@@ -263,8 +265,8 @@ def _aligned(
         lengths.add(len(cells))
         if len(cells) > width and (surplus is None or any(cells[width:])):
             surplus = CommandRefused(
-                f"the row has {len(cells)} cells, but the header has {width}; remove thousands separators, "
-                f"and quote text that contains {header.delimiter!r}",
+                f"the row has {len(cells)} cells, but the header has {width}; remove thousands separators from "
+                f"numbers, and put double quotes around any cell that contains {header.delimiter!r}",
                 field=locate(line),
             )
         if surplus and (len(lengths) > 1 or any(cells[width:])):

@@ -2,8 +2,8 @@
 
     reach("after_call_before_commit", order_id)         # costs one None check unless rules are configured
 
-ORDERWRIGHT_FAILPOINTS holds a comma-separated list of rules. It is ignored unless the process runs in test mode
-(`--test-mode` or ORDERWRIGHT_TEST_MODE=1).
+ORDERWRIGHT_FAILPOINTS holds a comma-separated list of rules. The variable is ignored unless the process runs in test
+mode (`--test-mode` or ORDERWRIGHT_TEST_MODE=1).
 
     POINT:ACTION[@WHEN][;OPTION...]           after_call_before_commit:kill@5%;seed=7,before_renew:raise@2
 
@@ -17,10 +17,13 @@ ORDERWRIGHT_FAILPOINTS holds a comma-separated list of rules. It is ignored unle
     lose            drop messages silently              ;seed=7     seed for random choices
     reorder(N)      hold back half of the messages, at most N, and shuffle them with later ones
 
-`dup`, `reorder` and `lose` apply only to points that handle messages. Messages still held back at exit are lost, which
-is acceptable because they only notify workers of jobs that are already stored. If ORDERWRIGHT_FAILPOINTS_LOG names a
-file, each point reached and each rule fired is logged to that file before the action runs, so a test can count injected
-faults even after a crash.
+`dup`, `reorder` and `lose` apply only to points that handle messages. If the process exits while `reorder` is holding
+messages back, those messages are lost. No job is lost, because the messages only notify workers of jobs that are
+already in the database.
+
+If ORDERWRIGHT_FAILPOINTS_LOG names a file, the process logs there each fail point that it reaches and each rule that
+fires. The process writes the log entry before it runs the action, so a test can count injected faults even after a
+crash.
 """
 
 import os

@@ -1,10 +1,14 @@
 """A cooperative greenlet scheduler that runs many network calls concurrently in one thread.
 
-The waiting functions yield to other greenlets when called in a scheduled greenlet, and block in an ordinary thread, so
-the same adapter code serves one caller or hundreds. A thread per call would cost two context switches and GIL
-contention each time; a greenlet switch costs about a microsecond (https://greenlet.readthedocs.io).
+This module provides functions that wait, for example for a socket. Inside one of the scheduler's greenlets, these
+functions let other greenlets run. In an ordinary thread, they block. The same network client code therefore works with
+or without the scheduler.
 
-Code between two waits blocks all other greenlets, so it must be fast. A greenlet must not hold a lock while it waits.
+Greenlets are cheaper than threads. With one thread per network call, each call would cost two context switches and
+compete for the GIL. A greenlet switch costs about a microsecond (https://greenlet.readthedocs.io).
+
+A running greenlet blocks all other greenlets until it next waits, so it must not do slow work. A greenlet must not hold
+a lock while it waits.
 """
 
 import select

@@ -1,10 +1,12 @@
 """Liveness and readiness probes based on a heartbeat file.
 
 Container probes run every few seconds, so a probe only reads one file: it opens no connections and imports only the
-standard library. The process's main loop writes the file about once per second; a separate thread would hide a hung
-loop. The file holds two timestamps from the system-wide monotonic clock: the last loop iteration and the last
-successful contact with its dependencies. It also holds the maximum allowed age of each timestamp, because the probe
-does not load settings.
+standard library. The process's main loop writes the file about once per second. A separate writer thread would keep
+updating the file even if the main loop hung.
+
+The file records when the loop last ran and when the process last reached its dependencies, such as the database. Both
+timestamps come from the system-wide monotonic clock. The file also holds the maximum allowed age of each timestamp,
+because the probe does not load settings.
 
     live    The loop is running. A database or broker outage does not fail this probe, since a restart would not help.
     ready   The process is not shutting down and can reach the database. Processes that consume submitted orders or

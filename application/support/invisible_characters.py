@@ -1,4 +1,4 @@
-"""Remove the invisible formatting that comes along when text is copied from a web page, a PDF or a contact list."""
+"""Remove invisible formatting characters from text that was copied from a web page, a PDF or a contact list."""
 
 import re
 

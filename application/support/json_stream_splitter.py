@@ -1,8 +1,8 @@
-"""Split a byte stream into JSON documents. Accepts JSON Lines, concatenated multi-line objects and arrays.
+"""Split a byte stream into JSON documents. Accepts JSON Lines, JSON arrays and concatenated multi-line objects.
 
-The splitter joins lines until their brackets balance and returns array elements one at a time, which keeps memory use
-bounded. If a document lacks its closing bracket, the splitter resumes where the next document clearly starts. It
-rejects input whose line never ends, such as a binary file.
+The splitter joins lines until their brackets balance. It returns array elements one at a time, which keeps memory use
+bounded. If a document lacks its closing bracket, the splitter resumes where the next document clearly starts. A line
+longer than 64 MB raises an error, because such input is probably not JSON (a binary file, for example).
 """
 
 import re

@@ -1,7 +1,8 @@
 """Structured logging with structlog, including records from standard library loggers.
 
-Output is formatted text on a terminal and JSON lines otherwise. Keys are allowlisted and values are truncated and
-escaped, which keeps payloads, forged lines and terminal escape sequences out of the log. Tracebacks omit locals.
+Output is formatted text on a terminal and JSON lines otherwise. Only allowlisted field names are logged, which keeps
+payloads out of the log. Field values are truncated and escaped, so a value cannot inject a fake log line or a terminal
+escape sequence. Tracebacks omit local variables.
 """
 
 import logging

@@ -1,4 +1,4 @@
-"""Raise the process's limit on open files, which includes its sockets."""
+"""Increase the process's limit on open files. Sockets count toward this limit."""
 
 import resource
 from contextlib import suppress

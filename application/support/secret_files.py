@@ -1,8 +1,8 @@
-"""Read secrets from files, as mounted by container runtimes and secret managers, with support for rotation.
+"""Read secrets from files, such as the files that a container runtime or secret manager mounts.
 
 A `FileText` is a string with the file's content at the time the settings were loaded. Network clients re-read the file
 before each connection, so a rotated password takes effect without a restart. If the file is missing, empty or being
-replaced, the last valid value is used.
+replaced, the client uses the last valid value.
 """
 
 from pathlib import Path

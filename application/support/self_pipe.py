@@ -1,6 +1,7 @@
 """A self-pipe that lets one thread wake another that is blocked in `select` or `poll`.
 
-A message broker consumer uses it to sleep while idle and to wake as soon as it has a message to acknowledge.
+An idle message broker consumer waits on this pipe. Another thread wakes the consumer as soon as a message is ready to
+be acknowledged.
 """
 
 import contextlib

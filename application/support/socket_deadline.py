@@ -1,15 +1,19 @@
 """Enforce a total deadline on socket I/O with a watchdog thread that shuts the socket down.
 
-A socket timeout applies to one `recv`, not to a whole call. A peer that sends one byte per second can block the caller
-forever, and so can a library that calls `recv` itself (libpq). Shutting the socket down interrupts any read or write.
+An ordinary socket timeout limits each `recv`, not the whole request. A peer that sends one byte per second therefore
+never triggers the timeout. The timeout also does not cover a library that calls `recv` directly, such as libpq.
+Shutting the socket down interrupts any read or write.
 
     with watchdog.limit(sock, 2.5) as limit:
         exchange(sock)            # raises or reads EOF after at most 2.5 s
     if limit.expired: ...         # the connection is unusable and must be discarded
 
-A lock guarantees that the watchdog never touches the socket after the `with` block exits. A file descriptor is
-duplicated on entry, so a reused descriptor number is never shut down. Deadlines use the monotonic clock. One daemon
-thread, started on first use, handles all deadlines. A forked child starts its own.
+A lock guarantees that the watchdog never touches the socket after the `with` block exits. If the caller passes a file
+descriptor, the watchdog works on a duplicate. The watchdog therefore cannot shut down an unrelated socket that later
+gets the same descriptor number.
+
+Deadlines use the monotonic clock. One daemon thread, started on first use, handles all deadlines. A forked child
+process starts its own watchdog thread.
 """
 
 import os

@@ -1,8 +1,10 @@
 """Read user-supplied text files in the encodings that Windows, spreadsheets and editors produce.
 
-A byte order mark (BOM) is skipped. UTF-16 and UTF-32 are detected by their BOM or by the positions of NUL bytes. Legacy
-encodings cannot be detected. `read_text` rejects such files. Unless the caller names an encoding, the `TextLines`
-reader assumes Windows-1252, which is safe for IDs and numbers but may garble other text.
+A byte order mark (BOM) is skipped. UTF-16 and UTF-32 are detected by their BOM or by the positions of NUL bytes.
+
+A legacy (non-Unicode) encoding cannot be identified from the file's content. The `read_text` function rejects
+non-Unicode files. The `TextLines` reader decodes them as Windows-1252, unless the caller specifies an encoding. If
+Windows-1252 is the wrong encoding, IDs and numbers are still read correctly, but other text may be garbled.
 """
 
 import codecs

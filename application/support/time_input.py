@@ -39,7 +39,7 @@ def parse_date(text: str, *, field: str | None = None) -> date:
     try:
         day = date.fromisoformat(text.strip())
     except ValueError:
-        raise CommandRefused(f"{text[:40]!a} is not a date such as 2026-11-23", field=field) from None
+        raise CommandRefused(f"{text[:40]!a} is not a date; use YYYY-MM-DD, such as 2026-11-23", field=field) from None
     if not date.min < day < date.max:
         raise CommandRefused(f"the date {day} is out of range; check the year", field=field)
     return day

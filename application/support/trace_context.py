@@ -1,6 +1,6 @@
 """Read and set the current W3C `traceparent` (https://www.w3.org/TR/trace-context/) without importing OpenTelemetry.
 
-The value is in a context variable, so each thread and each greenlet has its own.
+The value is in a context variable, so each thread and each greenlet has its own value.
 """
 
 import re

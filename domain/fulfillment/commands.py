@@ -1,4 +1,4 @@
-"""Commands of the fulfillment aggregate, including reports from carriers, warehouses and operators."""
+"""Commands of the fulfillment aggregate. Some commands record an update from a carrier, warehouse or operator."""
 
 from datetime import datetime
 

@@ -1,7 +1,8 @@
-"""Business rules for a fulfillment: one parcel from one warehouse, or the digital products of an order.
+"""Business rules for a fulfillment, which is either one parcel from one warehouse or an order's digital products.
 
-A parcel can be cancelled only until it is handed over to the carrier. An event such as `LabelStarted` is recorded
-before each call to the carrier, and a cancellation must wait until the result of that call is known.
+A parcel can be cancelled only until it is handed over to the carrier. Before each request to the carrier's API, the
+worker records an event such as `LabelStarted`. The parcel then cannot be cancelled until the result of that request is
+known.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """Events of the fulfillment aggregate.
 
-Events are stored permanently. If you change their fields, add an upcaster that converts the older events.
+Events are stored permanently. If you change an event's fields, add an upcaster that converts the older events.
 """
 
 from datetime import datetime

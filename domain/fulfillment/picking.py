@@ -1,6 +1,9 @@
-"""Business rules for warehouse picking: request or cancel a pick, split a parcel, and mark it as shipped.
+"""Business rules for warehouse picking.
 
-These rules also handle a shipment that a warehouse reports twice, or long after the parcel was cancelled.
+The rules cover requesting picks, cancelling picks, splitting parcels and recording shipments.
+
+They also handle two special cases: a warehouse reports the same shipment twice, or a warehouse reports that it shipped
+a parcel that was cancelled long ago.
 """
 
 from collections.abc import Sequence
@@ -125,7 +128,9 @@ def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequenc
     if not tracking and fulfillment.is_pickup():
         return [HandedOver(key=key, scan_id=COLLECTED, at=command.at), Delivered(at=command.at)]
     if not tracking:
-        raise CommandRefused("the parcel has no label, so its tracking number is required", field="tracking")
+        raise CommandRefused(
+            "Orderwright has no label for this parcel, so you must enter the tracking number", field="tracking"
+        )
     new_tracking = TrackingNamed(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
     handed_over = HandedOver(key=key, scan_id=tracking, at=command.at)
     return [handed_over] if tracking == fulfillment.tracking else [new_tracking, handed_over]

@@ -1,7 +1,7 @@
 """Business rules for cancelling an order or individual lines.
 
 A partial cancellation first removes units that are not yet assigned to a warehouse, then backordered units, and finally
-units in the newest parcels. A parcel still ships with its remaining units.
+units in the newest parcels. If only some units of a parcel are cancelled, the parcel ships with the remaining units.
 """
 
 from collections import Counter

@@ -1,4 +1,7 @@
-"""Commands of the order aggregate. They carry any data needed from other aggregates, such as shipped parcels."""
+"""Commands of the order aggregate.
+
+Each command includes the data that it needs from other aggregates, such as which parcels have shipped.
+"""
 
 from datetime import datetime
 from typing import Literal

@@ -101,15 +101,17 @@ def _validate_amounts(placed: OrderPlaced) -> None:
         raise CommandRefused("quantities must be at least 1 and amounts must not be negative", field="lines")
     amount = sum([line.amount for line in lines]) + placed.shipping.amount + sum([fee.amount for fee in placed.fees])
     if Money(amount=amount, currency=placed.shipping.currency) != placed.total:
-        raise CommandRefused("the lines, the shipping and the fees do not add up to the total", field="total")
+        raise CommandRefused(
+            "the line amounts, the shipping charge and the fees do not add up to the total", field="total"
+        )
     if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
         raise CommandRefused(
-            "amounts paid outside the payment gateway (such as gift cards) and order fees must not be negative",
+            "order fees and amounts paid outside the payment gateway (such as by gift card) must not be negative",
             field="total",
         )
     if placed.settled_elsewhere() > amount:
         raise CommandRefused(
-            "amounts paid outside the payment gateway (such as gift cards) must not exceed the total", field="settled"
+            "amounts paid outside the payment gateway (such as by gift card) must not exceed the total", field="settled"
         )
 
 
@@ -180,8 +182,7 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
         return []
     if any(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
         raise CommandRefused(
-            "the order already has a parcel with this fulfillment ID, and a parcel can be assigned only "
-            "once; use a new fulfillment ID",
+            "the order already has a parcel with this fulfillment ID; give each new parcel a unique fulfillment ID",
             field="assignments",
         )
     covered: Counter[int] = Counter()

@@ -157,7 +157,7 @@ def test_plan_cancels_out_of_stock_units() -> None:
 
 def test_a_fulfillment_is_assigned_only_once() -> None:
     plan = orders.PlanFulfillment(assignments=(assigned(1, units(POT)),), backorders=(), at=NOON)
-    ORDER.given(PLACED, SPLIT).when(plan).then_refused("only once")
+    ORDER.given(PLACED, SPLIT).when(plan).then_refused("already has a parcel with this fulfillment ID")
 
 
 def test_a_request_to_cancel_clears_the_holds() -> None:
