@@ -37,7 +37,7 @@ from orderwright.application.commands.stock_losses import StockLoss
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
-from orderwright.application.engine.replacement_orders import read_replacements
+from orderwright.application.engine.replacement_order_holds import read_replacements
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore

@@ -9,7 +9,7 @@ from orderwright.application.doctor.findings import Finding, State
 from orderwright.application.ports.health_queries import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
 from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
-from orderwright.application.projections.missing_projector import NO_PROJECTOR, RESTART_ADVICE, unassigned
+from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import StoreUnavailable

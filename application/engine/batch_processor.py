@@ -24,7 +24,7 @@ from orderwright.application.engine.order_runner import (
     advance_order,
     view_of,
 )
-from orderwright.application.engine.replacement_orders import hold_requests, read_replacements
+from orderwright.application.engine.replacement_order_holds import hold_requests, read_replacements
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import (
     AppendResult,

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from orderwright.application.imports.amount_inference import TotalMismatch
 from orderwright.application.imports.order_conversion import ShopOrder, SkipReason
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.total_reconciliation import TotalMismatch
 from orderwright.application.intake.submit_report import RejectedLine, Tally, Writer
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order

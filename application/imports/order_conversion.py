@@ -14,7 +14,7 @@ from typing import Any
 from unicodedata import normalize
 
 from orderwright.application.imports.addresses import billing_address, shipping_address
-from orderwright.application.imports.total_reconciliation import ExportedAmounts, ExportedLine, submission_amounts
+from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, submission_amounts
 from orderwright.application.imports.value_parsers import SCIENTIFIC_NOTATION, parse_date
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.application.submission.schema import EMAIL_PATTERN, MAX_PARTS

@@ -6,9 +6,9 @@ from typing import Any
 from unicodedata import normalize
 
 from orderwright.application.imports.addresses import billing_address
+from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason
-from orderwright.application.imports.total_reconciliation import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.value_parsers import (
     check_id,
     parse_amount,

@@ -2,9 +2,9 @@
 
 from functools import cached_property
 
+from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason, is_tip
-from orderwright.application.imports.total_reconciliation import ExportedAmounts, ExportedLine
 from orderwright.application.imports.value_parsers import parse_currency
 from orderwright.domain.errors import CommandRefused
 

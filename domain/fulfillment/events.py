@@ -1,6 +1,7 @@
 """Events of the fulfillment aggregate.
 
-Events are stored permanently. If you change an event's fields, add an upcaster that converts the older events.
+Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
+CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
 """
 
 from datetime import datetime

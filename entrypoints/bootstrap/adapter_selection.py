@@ -180,7 +180,7 @@ class Services:
         """Build the EasyPost adapter. Without `shipments`, it is suitable only for checks. Raises `Misconfigured`."""
         from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
         from orderwright.infrastructure.gateways.easypost.client import Client
-        from orderwright.infrastructure.gateways.easypost.memory_shipments import MemoryShipments
+        from orderwright.infrastructure.gateways.easypost.in_memory_shipment_ids import MemoryShipments
 
         settings = self._settings
         if settings.easypost_api_key is None:

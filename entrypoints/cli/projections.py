@@ -24,7 +24,7 @@ Name = Annotated[str, typer.Argument(help="projection name")]
 @command(app, "status", data=True)
 def status(cli: Cli, names: Names = None) -> None:
     """Show each projection's version, position and lag, and the event and traceback if it has stopped."""
-    from orderwright.application.projections.missing_projector import NO_PROJECTOR, RESTART_ADVICE, unassigned
+    from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
 
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()

@@ -9,9 +9,9 @@ from kombu.message import Message
 
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
+from orderwright.infrastructure.messaging.nonblocking_transport import VirtualConnection
 from orderwright.infrastructure.messaging.pgmq_transport import Transport
 from orderwright.infrastructure.messaging.type_aliases import Untyped
-from orderwright.infrastructure.messaging.virtual_transport import VirtualConnection
 
 VALID_QUEUE_NAME = r"[A-Za-z0-9_]{1,47}"
 """PGMQ raises an error for any other queue name."""

@@ -23,9 +23,9 @@ from psycopg.types.json import Jsonb
 from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.messaging.hardening import MALFORMED
+from orderwright.infrastructure.messaging.nonblocking_transport import NonBlockingTransport
 from orderwright.infrastructure.messaging.pgmq_database import SingleConnectionPool
 from orderwright.infrastructure.messaging.type_aliases import Untyped
-from orderwright.infrastructure.messaging.virtual_transport import NonBlockingTransport
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
 # `pgmq.read` selects the oldest messages but returns them in unspecified order.

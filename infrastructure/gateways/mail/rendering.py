@@ -20,7 +20,7 @@ from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from orderwright.domain.errors import Misconfigured, Poison
-from orderwright.infrastructure.gateways.mail.formatting import format_long_date, language_fallbacks, locale
+from orderwright.infrastructure.gateways.mail.locale_formatting import format_long_date, language_fallbacks, locale
 from orderwright.infrastructure.gateways.mail.template_context import (
     EMAIL_SAMPLES,
     OPTIONAL_EMAILS,

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from babel import Locale
 
 from orderwright.domain.order.events import CancelReason
-from orderwright.infrastructure.gateways.mail.formatting import amount
+from orderwright.infrastructure.gateways.mail.locale_formatting import amount
 from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
 
 Variables = Mapping[str, str]
