@@ -8,6 +8,7 @@ from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import Difference
 from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.support.pending_writes import wait_for_head
 from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 
@@ -37,7 +38,7 @@ def examine(
 
 def _first_unreadable(store: EventReader, on_progress: Progress) -> Finding | None:
     position = 0
-    mark = store.low_water_mark()
+    mark = wait_for_head(store)
     while position < mark:
         try:
             page = store.read_all(after=position, up_to=mark, limit=PAGE_SIZE)

@@ -10,22 +10,19 @@ recreates a job that has just finished, a worker discards the duplicate job.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from time import monotonic, sleep
 from typing import Protocol
 
 from orderwright.application.engine.order_runner import empty_view
 from orderwright.application.ports.store import EventReader
 from orderwright.application.support.failpoints import reach
+from orderwright.application.support.pending_writes import wait_for_head
 from orderwright.domain import process as processes
-from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import DesiredJob, JobKey
 
 PAGE = 500
-TIMEOUT_S = 30.0
-POLL_INTERVAL_S = 0.02
 
 Progress = Callable[[int, int], object]
 
@@ -91,7 +88,7 @@ def find_stuck_orders(
 
 def iter_orders(store: EventReader, on_progress: Progress) -> Iterator[list[OrderView]]:
     """Yield all orders in pages, oldest first."""
-    total, position = _wait_for_head(store), 0
+    total, position = wait_for_head(store), 0
     while True:
         page = store.read_all(after=position, up_to=total, limit=PAGE, category="order")
         if not page:
@@ -103,18 +100,6 @@ def iter_orders(store: EventReader, on_progress: Progress) -> Iterator[list[Orde
             yield read_views(store, placed)
         position = page[-1].position
         on_progress(position, total)
-
-
-def _wait_for_head(store: EventReader) -> int:
-    """Wait for the low-water mark to reach the current head and return it. Appends in progress hold the mark back."""
-    head, deadline = store.head(), monotonic() + TIMEOUT_S
-    while (mark := store.low_water_mark()) < head:
-        if monotonic() > deadline:
-            raise StoreUnavailable(
-                f"timed out after {TIMEOUT_S:.0f} s waiting for event store writes in progress to finish; try again"
-            )
-        sleep(POLL_INTERVAL_S)
-    return mark
 
 
 def read_views(store: EventReader, order_ids: Sequence[str]) -> list[OrderView]:

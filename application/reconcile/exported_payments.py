@@ -13,6 +13,7 @@ from typing import Any
 
 from orderwright.application.ports.store import EventReader
 from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
+from orderwright.application.support.pending_writes import wait_for_head
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
@@ -34,7 +35,7 @@ class ExportReconciler:
 
     def compare(self) -> Iterator[Difference]:
         """Yield differences for recorded payments, then for payments that exist only in the export."""
-        mark = self.store.low_water_mark()
+        mark = wait_for_head(self.store)
         by_reference = {reference: exported for exported in self.export for reference in exported.references}
         self._has_intent_ids = any(reference.startswith("pi_") for reference in by_reference)
         times = [exported.at for exported in by_reference.values()]

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from orderwright.application.ports.store import EventReader
 from orderwright.application.reconcile.event_pages import Progress, iter_events
+from orderwright.application.support.pending_writes import wait_for_head
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import ledgers
@@ -44,7 +45,7 @@ class PaymentReconciler:
         Payments are reloaded for each page of the ledger, in order to recognize captures and refunds that are still in
         progress. Memory use grows by one integer per ledger entry.
         """
-        started, mark = self.store.now(), self.store.low_water_mark()
+        started, mark = self.store.now(), wait_for_head(self.store)
         for page in self.statement:
             yield from self._compare_page(page)
         yield from self._missing_from_ledger(started, mark)

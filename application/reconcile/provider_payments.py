@@ -10,6 +10,7 @@ from typing import Protocol
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
 from orderwright.application.reconcile.payments import GRACE_PERIOD, ReconciliationStore
+from orderwright.application.support.pending_writes import wait_for_head
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import DECIDER, Authorized, Payment
@@ -52,7 +53,7 @@ class ProviderReconciler:
 
     def compare(self) -> Iterator[Difference]:
         """Yield differences for listed payments, then for payments that two orders share or that the provider lacks."""
-        mark = self.store.low_water_mark()
+        mark = wait_for_head(self.store)
         for page in self.provider.pages(self.since):
             self.compared += len(page)
             yield from self._compare_page(page)

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from orderwright.application.ports.store import EventReader
 from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
+from orderwright.application.support.pending_writes import wait_for_head
 from orderwright.domain.reconciliation.ledgers import Difference, StockReconciler
 from orderwright.domain.reconciliation.returns import ReturnReconciler
 
@@ -15,7 +16,7 @@ def reconcile_stock(
 
     A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
     """
-    ledger, returns, first = StockReconciler(), ReturnReconciler(), store.low_water_mark()
+    ledger, returns, first = StockReconciler(), ReturnReconciler(), wait_for_head(store)
 
     def differences_after_reading(after: int, up_to: int) -> Iterator[Difference]:
         for number, (stream, event) in enumerate(iter_events(store, up_to, None, on_progress, after=after), 1):
@@ -27,6 +28,4 @@ def reconcile_stock(
         yield from returns.differences()
 
     if candidates := set(map(hash, differences_after_reading(0, first))):
-        yield from (
-            item for item in differences_after_reading(first, store.low_water_mark()) if hash(item) in candidates
-        )
+        yield from (item for item in differences_after_reading(first, wait_for_head(store)) if hash(item) in candidates)

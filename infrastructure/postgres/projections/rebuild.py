@@ -7,12 +7,13 @@ where it stopped. If the projection's code has changed since the interruption, t
 from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
-from typing import Any, Literal, Self
+from typing import Literal, Self
 
 from psycopg.sql import SQL
 
 from orderwright.application.projections.projection import Projection
 from orderwright.application.support.failpoints import reach
+from orderwright.application.support.pending_writes import wait_for_position
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, versions
@@ -86,6 +87,7 @@ class PostgresRebuild:
             prepend_search_path(self._connection, BUILD_SCHEMA)
             # Safe until the switch: a server crash loses a page's rows and position together.
             self._connection.execute("SET synchronous_commit = off")
+            wait_for_position(self._head(), self._observe)
             self._builds = [open_build(self._connection, model, self._resume) for model in self._models]
             self._resumed_from = {build: build.position for build in self._builds}
             if built_in := [model for model in self._models if model.built_in]:
@@ -123,10 +125,13 @@ class PostgresRebuild:
         live = min(checkpoints.positions(self._connection, build.model.name)) if self._build_only else 0
         return min(live or total, total)
 
+    def _head(self) -> int:
+        return int(self._connection.execute(_EVENTS["head"]).fetchall()[0][0])
+
     def _observe(self) -> int:
-        head: Any = self._connection.execute(_EVENTS["head"]).fetchone()
+        head = self._head()
         appenders = {row[0] for row in self._connection.execute(_EVENTS["appenders"])}
-        return self._mark.observe(head[0], appenders)
+        return self._mark.observe(head, appenders)
 
     def _finish(self, build: ShadowTables) -> Rebuilt:
         connection, model = self._connection, build.model
