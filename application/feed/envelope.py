@@ -23,7 +23,7 @@ E_co = TypeVar("E_co", covariant=True)
 
 
 class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
-    """An event with its position, time and subject. All order IDs and SKUs are in the shop's original form.
+    """An event with its log position and time. Order IDs and SKUs appear exactly as the shop submitted them.
 
     Encrypted data is not decrypted. All payment tokens, and any unencrypted personal data or notes, are
     replaced by `[redacted]`. Idempotency keys are unchanged, so that they match external services' records.

@@ -27,9 +27,9 @@ class SqlRowStore(RowStore, Protocol):
 
 
 class Batch:
-    """A handler's access to its projection's tables. Changes commit together with the checkpoint.
+    """Reads and writes a projection's tables for an event handler. Changes commit together with the checkpoint.
 
-    Each method takes a table and columns as keyword arguments, which must include the whole key. An unknown column or a
+    Pass the table first, then column values as keyword arguments, including the primary key. An unknown column or a
     value of the wrong type raises `TypeError`.
     """
 

@@ -1,4 +1,4 @@
-"""Compare the payments in the event store with those that the payment provider's API lists, in constant memory."""
+"""Compare the payments in the event store with the payments returned by the provider's API, in constant memory."""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
