@@ -320,7 +320,7 @@ def _broker_on(server: EmbeddedPostgres) -> Broker:
 
 @pytest.mark.parametrize("settings", [BrokerSettings(url="pgmq://"), BrokerSettings(url="pgmq://", dsn="host='")])
 def test_missing_or_invalid_dsn_is_rejected_before_connecting(settings: BrokerSettings) -> None:
-    with pytest.raises(Misconfigured, match="DSN"):
+    with pytest.raises(Misconfigured, match="DSN" if settings.dsn else "does not specify a database"):
         connect(settings)
 
 
