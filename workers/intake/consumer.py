@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from queue import Empty, SimpleQueue
+from queue import Empty, Queue
 from typing import Protocol
 
 import structlog
@@ -109,7 +109,8 @@ class IntakeConsumer:
         self._intake = intake
         self._replies = replies
         self._dead_letters = dead_letters
-        self._inbox: SimpleQueue[Inbound] = SimpleQueue()
+        # In CPython 3.11, SimpleQueue.get can block forever if a signal arrives just before its timeout.
+        self._inbox: Queue[Inbound] = Queue()
         self._is_open = is_open
         self._is_paused = False
         self._stop = threading.Event()
