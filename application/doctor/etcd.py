@@ -11,7 +11,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus, MemberStatus
 
 CHECK = "etcd"
-DOCS = "docs/operations/etcd.md"
+DOCS = "docs/operations/cluster.md"
 MEGABYTE = 1024 * 1024
 
 

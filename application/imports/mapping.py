@@ -34,7 +34,7 @@ Strings = Annotated[
 
 
 class TableMapping(BaseModel):
-    """A mapping. `docs/reference/order-mappings.md` describes its keys."""
+    """A mapping. `docs/reference/file-formats.md` describes its keys."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 

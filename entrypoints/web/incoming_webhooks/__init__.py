@@ -38,7 +38,7 @@ def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor
     if not endpoints:
         raise Misconfigured(
             "webhooks require easypost_webhook_secret, stripe_webhook_secret or service_token to verify signatures "
-            "(docs/how-to/incoming-webhooks.md)"
+            "(docs/how-to/external-services.md)"
         )
     inbox, processor = runtime.webhooks.inbox(), inbox_processor(runtime)
 
