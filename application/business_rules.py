@@ -14,7 +14,7 @@ from traceback import extract_tb
 
 from msgspec.structs import replace
 
-from orderwright.application.support.import_user_code import import_object
+from orderwright.application.user_code import import_object
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order

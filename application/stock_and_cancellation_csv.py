@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from orderwright.application.support.csv_reader import Column, Row, Table, normalize_header
+from orderwright.application.files.csv_reader import Column, Row, Table, normalize_header
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason

@@ -9,8 +9,8 @@ import resource
 import signal
 import sys
 
+from orderwright.application.diagnostics import logs
 from orderwright.application.settings.startup_settings import load
-from orderwright.application.support import logs
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 

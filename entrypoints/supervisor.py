@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from orderwright.application.support.backoff import Backoff
+from orderwright.application.concurrency.backoff import Backoff
 
 POLL_INTERVAL_S = 0.2
 RECOVERY_INTERVAL_S = 1.0

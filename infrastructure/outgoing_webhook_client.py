@@ -19,8 +19,8 @@ from urllib3.exceptions import HTTPError, InvalidHeader, LocationParseError
 from urllib3.util import Retry, Url, parse_url
 
 from orderwright.application.ports.outgoing_webhooks import Response
-from orderwright.application.support.socket_deadline import watchdog
 from orderwright.domain.errors import CommandRefused
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 
 TIMEOUT_S = 15.0
 CONNECT_TIMEOUT_S = 5.0

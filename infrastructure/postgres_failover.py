@@ -21,8 +21,8 @@ from psycopg import errors as pg
 from psycopg.abc import PQGen
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.application.support.secret_files import reload_secret
-from orderwright.application.support.socket_deadline import watchdog
+from orderwright.application.files.secret_files import reload_secret
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 
 Connection = psycopg.Connection[Any]
 T = TypeVar("T")

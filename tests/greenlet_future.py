@@ -4,7 +4,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
-from orderwright.application.support.greenlets import GreenletScheduler
+from orderwright.application.concurrency.greenlets import GreenletScheduler
 
 
 def submit_greenlet(scheduler: GreenletScheduler, function: Callable[[], Any]) -> Future[Any]:

@@ -22,7 +22,7 @@ fi
 # Old libraries trigger deprecation warnings in their newer dependencies, so these are not errors here.
 # With the lowest Typer, arguments lose their help text; `make test` checks that we declare it.
 "$python" -m pytest -q -p no:cacheprovider -W default::DeprecationWarning -k "not has_help_text" \
-    tests/infrastructure/serialization/test_codec.py tests/application/settings/test_startup_settings.py tests/application/support/test_logs.py tests/application/submission \
+    tests/infrastructure/serialization/test_codec.py tests/application/settings/test_startup_settings.py tests/application/diagnostics/test_logs.py tests/application/submission \
     tests/infrastructure/gateways tests/infrastructure/messaging/test_memory_broker.py tests/infrastructure/postgres/test_pooler.py \
     tests/entrypoints/cli/test_help.py tests/entrypoints/web/dashboard/test_auth.py tests/entrypoints/web/dashboard/test_read_only_pages.py
 

@@ -18,11 +18,11 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.ports.dead_letters import BODY_LIMIT, RejectedMessage
 from orderwright.application.ports.messaging import Consumer, Inbound
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailable
 
 log = structlog.get_logger()

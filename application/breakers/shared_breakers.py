@@ -44,8 +44,8 @@ from orderwright.application.breakers.outage_retry_exemption import (
 from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.breakers.worker_interfaces import steps_calling
-from orderwright.application.support.greenlets import run_blocking
-from orderwright.application.support.randomness import default_rng
+from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,

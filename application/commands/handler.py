@@ -34,6 +34,7 @@ from orderwright.application.commands.result import (
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.commands.stock_additions import Booking, StockAddition, at_other_warehouses
 from orderwright.application.commands.stock_losses import StockLoss
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
@@ -42,7 +43,6 @@ from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, Transaction
-from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict

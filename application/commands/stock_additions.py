@@ -8,10 +8,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from orderwright.application.commands.event_writer import append
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.support.failpoints import reach
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import stock_stream
 from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere

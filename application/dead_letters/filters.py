@@ -18,7 +18,7 @@ from difflib import get_close_matches
 from unicodedata import normalize
 
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
-from orderwright.application.support.time_input import parse_time
+from orderwright.application.time_input import parse_time
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import Step

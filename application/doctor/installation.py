@@ -5,14 +5,13 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
+from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize, summarize_migrations
 from orderwright.application.doctor.findings import Finding, State
 from orderwright.application.ports.health_queries import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
 from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
 from orderwright.application.projections.query_interface import ProjectionStatus
-from orderwright.application.support.migration_names import summarize_migrations
-from orderwright.application.support.schema_defects import SchemaDefect, advise, summarize
 from orderwright.domain.errors import StoreUnavailable
 
 MIN_PYTHON = (3, 11)

@@ -16,6 +16,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import (
     AdvanceResult,
     Inputs,
@@ -35,7 +36,6 @@ from orderwright.application.ports.store import (
     StockTransaction,
     Transaction,
 )
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.outside import LostCalls
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.jobs import JobKey, Step

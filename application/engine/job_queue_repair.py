@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Protocol
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import empty_view
 from orderwright.application.feed.reader import LogReader
 from orderwright.application.ports.store import EventReader
-from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced

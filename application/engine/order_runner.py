@@ -13,9 +13,9 @@ from typing import Any, Self
 
 from msgspec import Struct
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider
 from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner, Meta, RecordedEvent
-from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request

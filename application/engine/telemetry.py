@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.application.engine.order_runner import AdvanceResult, Call
-from orderwright.application.support.trace_context import use_traceparent
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.outside import Answer, PaymentDeclined, Refused
 from orderwright.domain.process.jobs import JobKey, Step

@@ -13,12 +13,12 @@ from typing import Any, Literal
 
 from structlog.typing import FilteringBoundLogger
 
+from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.feed.envelope import Envelope, from_recorded
 from orderwright.application.feed.reader import POLL_INTERVAL_S, read_pages
 from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.event_feed import EventFeed, EventFilter
 from orderwright.application.ports.leases import LeaseLost, LeaseTaken
-from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
 Handler = Callable[[Envelope[Any]], object]

@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.imports.amount_inference import TotalMismatch
 from orderwright.application.imports.order_conversion import ShopOrder, SkipReason
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.submit_report import RejectedLine, Tally, Writer
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order
-from orderwright.application.support.json_stream_splitter import NumberedLine
 
 _TOO_LARGE = (FieldError(field="order", reason="exceeds the size limit for one order; check the order ID column"),)
 

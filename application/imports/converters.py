@@ -5,6 +5,7 @@ from typing import Any
 
 import orjson
 
+from orderwright.application.files.csv_reader import normalize_header
 from orderwright.application.imports.json_file import unwrap_orders
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.mapping import builtin_mapping
@@ -14,7 +15,6 @@ from orderwright.application.imports.shopify import ShopifyOrder
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.submission.parse import encode_order, parse_order
 from orderwright.application.submission.validation_errors import unreadable
-from orderwright.application.support.csv_reader import normalize_header
 
 
 def from_shopify(

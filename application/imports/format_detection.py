@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
-from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
-from orderwright.application.support.xlsx_reader import SIGNATURES
+from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.application.files.xlsx_reader import SIGNATURES
 
 _JSON = re.compile(rb'\A\s*[\[{]\s*(?:["{\[\]]|\Z)|[{,]\s*"(?:order_id|line_items)"\s*:')
 _LINE_ITEMS = re.compile(rb'"line_items"\s*:\s*[\[{]')

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from itertools import groupby
 from operator import itemgetter
 
-from orderwright.application.support.json_stream_splitter import NumberedLine
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.domain.errors import CommandRefused
 
 MAX_ORDER_BYTES = 16 * 1_048_576

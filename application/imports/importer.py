@@ -11,6 +11,7 @@ from datetime import UTC, tzinfo
 
 from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.imports.order_file import OrderFile
@@ -20,7 +21,6 @@ from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSet
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
 from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.submission import FieldError, content_hash
-from orderwright.application.support.json_stream_splitter import NumberedLine
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldPlaced, OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream

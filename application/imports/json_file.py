@@ -10,6 +10,8 @@ from typing import Any
 
 import orjson
 
+from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
+from orderwright.application.files.text_files import CHUNK, as_utf8
 from orderwright.application.imports.grouping import MAX_ORDER_BYTES, RecordGroups
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
@@ -18,8 +20,6 @@ from orderwright.application.imports.shopify import ShopifyOrder
 from orderwright.application.imports.value_parsers import parse_date
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.intake.submit_report import RejectedLine
-from orderwright.application.support.json_stream_splitter import NumberedLine, read_documents
-from orderwright.application.support.text_files import CHUNK, as_utf8
 from orderwright.domain.errors import CommandRefused
 
 READERS: Mapping[str, tuple[str, Callable[[JsonObject], ExportedOrder]]] = {

@@ -8,10 +8,9 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 
+from orderwright.application.files.csv_reader import Column
+from orderwright.application.files.text_files import UnreadableTextError, decode_text, strip_invisible
 from orderwright.application.imports.order_conversion import SkipReason
-from orderwright.application.support.csv_reader import Column
-from orderwright.application.support.invisible_characters import strip_invisible
-from orderwright.application.support.text_files import UnreadableTextError, decode_text
 from orderwright.domain.errors import CommandRefused
 
 MAX_MAPPING_BYTES = 65_536

@@ -4,6 +4,10 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
+from orderwright.application.files.csv_reader import header_candidates, normalize_header
+from orderwright.application.files.json_stream_splitter import EndlessLineError
+from orderwright.application.files.text_files import TextLines, UnreadableTextError
+from orderwright.application.files.xlsx_reader import SIGNATURES, XlsxLines
 from orderwright.application.imports.draft_mapping import draft_mapping
 from orderwright.application.imports.format_detection import detect_format, read_start
 from orderwright.application.imports.grouping import RecordGroups
@@ -12,10 +16,6 @@ from orderwright.application.imports.mapping import TableMapping, builtin_mappin
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.imports.order_file import NativeFile, OrderFile
 from orderwright.application.imports.spreadsheet_file import TableFile
-from orderwright.application.support.csv_reader import header_candidates, normalize_header
-from orderwright.application.support.json_stream_splitter import EndlessLineError
-from orderwright.application.support.text_files import TextLines, UnreadableTextError
-from orderwright.application.support.xlsx_reader import SIGNATURES, XlsxLines
 from orderwright.domain.errors import CommandRefused
 
 _HEADERS = {"shopify": {"name", "financialstatus", "lineitemquantity"}, "amazon": {"orderitemid", "quantitypurchased"}}

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import orjson
 
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.imports.order_conversion import ShopOrder
 from orderwright.application.intake.submit_file import SubmitSettings, batches_of
 from orderwright.application.intake.submit_report import RejectedLine
 from orderwright.application.submission import parse_order
-from orderwright.application.support.json_stream_splitter import NumberedLine
 
 _MAX_BATCH_BYTES = 4 * 1_048_576
 

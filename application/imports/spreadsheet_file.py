@@ -7,17 +7,17 @@ from io import StringIO
 
 import orjson
 
+from orderwright.application.files.csv_export import escape_formula
+from orderwright.application.files.csv_reader import Table
+from orderwright.application.files.json_stream_splitter import NumberedLine
+from orderwright.application.files.text_files import TextLines
+from orderwright.application.files.xlsx_reader import XlsxLines
 from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.intake.submit_report import RejectedLine
-from orderwright.application.support.csv_export import escape_formula
-from orderwright.application.support.csv_reader import Table
-from orderwright.application.support.json_stream_splitter import NumberedLine
-from orderwright.application.support.text_files import TextLines
-from orderwright.application.support.xlsx_reader import XlsxLines
 
 REASON_COLUMN = "Rejection reason"
 

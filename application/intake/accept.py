@@ -21,12 +21,12 @@ from time import monotonic
 import structlog
 from msgspec.structs import replace
 
+from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, placement_command_id
 from orderwright.application.ports.encryption import CustomerKey, KeyDrafts, KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.trace_context import current_traceparent, parse_traceparent
 from orderwright.domain import id_encoding
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, IntakeClosed, Poison, StoreUnavailable

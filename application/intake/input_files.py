@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from io import FileIO
 from itertools import islice
 
-from orderwright.application.support.json_stream_splitter import NumberedLine
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.domain.errors import OrderwrightError
 
 

@@ -22,10 +22,10 @@ from multiprocessing.util import Finalize
 from types import TracebackType
 from typing import Protocol, Self, cast, runtime_checkable
 
+from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine
+from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.application.intake.submit_file import Acceptor, Source, Stop, SubmitSettings, batches_of, submit_batch
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
-from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine
-from orderwright.application.support.text_files import UnreadableTextError
 from orderwright.domain.errors import StoreUnavailable
 
 MAX_PROCESSES = 4

@@ -12,14 +12,14 @@ from contextlib import closing
 from dataclasses import dataclass
 from typing import Protocol, cast
 
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.input_files import number_lines
 from orderwright.application.intake.prefetch import Prefetcher
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
-from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import IntakeClosed, StoreUnavailable
 
 _TOO_LONG = (FieldError(field="order", reason=f"is longer than {MAX_BYTES} bytes"),)

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import structlog
 
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.leases.assignment import plan_rebalance
 from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.leases import Grant
-from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()

@@ -17,9 +17,9 @@ from typing import Any
 import structlog
 from structlog.typing import FilteringBoundLogger
 
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseStore, LeaseTaken
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()

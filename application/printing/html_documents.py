@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 import zxingcpp
 
+from orderwright.application.files.html_templates import html_environment
 from orderwright.application.queries.pick_list import PickListEntry
-from orderwright.application.support.html_templates import html_environment
 
 HTML = "text/html"
 

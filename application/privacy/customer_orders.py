@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.application.support.batches import batches
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Person

@@ -7,9 +7,9 @@ storing its order.
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.privacy.customer_orders import OrderReader
 from orderwright.application.privacy.encryption_key_lookup import Keys, key_pages
-from orderwright.application.support.batches import batches
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import KeyRow
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Protocol, TypeVar
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.ports.dead_letters import (
     DeadLetterRecord,
@@ -21,7 +22,6 @@ from orderwright.application.privacy.dead_letter_search import BATCH_SIZE, Messa
 from orderwright.application.privacy.email_links import EmailLinks
 from orderwright.application.privacy.encryption_key_lookup import CustomerMatch, Keys
 from orderwright.application.privacy.erasure_log import Erasure, ErasureLog, order_fingerprint
-from orderwright.application.support.batches import batches
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 

@@ -8,10 +8,10 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.privacy.dead_letter_search import Part, messages, select
 from orderwright.application.privacy.erasure import Eraser, ErasurePlan
 from orderwright.application.privacy.erasure_log import Entry, order_fingerprint
-from orderwright.application.support.batches import batches
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import KeyRow
 

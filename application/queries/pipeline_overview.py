@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from orderwright.application.breakers.operator_actions import BreakerView
+from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.bottleneck import Bottleneck, find_bottleneck
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
@@ -12,7 +13,6 @@ from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.projections.query_interface import ProjectionStatus, Rate, ReadModels
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.process.jobs import StepQueueStats
 
 LONG_TTL_S, SHORT_TTL_S = 10.0, 2.0

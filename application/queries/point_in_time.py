@@ -8,7 +8,7 @@ from typing import Protocol
 from orderwright.application.feed.reader import read_pages, type_names
 from orderwright.application.ports.event_feed import EventFeed, EventFilter
 from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.application.support.time_input import parse_time
+from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
 

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import PAGE, Progress, iter_orders, read_views
-from orderwright.application.support.batches import batches
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused, OrderwrightError, Poison, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import decode_id

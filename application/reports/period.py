@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.support.time_input import parse_date, start_of_day
+from orderwright.application.time_input import parse_date, start_of_day
 from orderwright.domain.errors import CommandRefused
 
 

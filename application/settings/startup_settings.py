@@ -21,9 +21,9 @@ from zoneinfo import ZoneInfo
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, SecretStr, ValidationError
 
+from orderwright.application.files.secret_files import FileText
+from orderwright.application.files.text_files import UnreadableTextError, read_text
 from orderwright.application.settings.shipping_label_settings import Centimeters, Grams, ProductSettings, SenderSettings
-from orderwright.application.support.secret_files import FileText
-from orderwright.application.support.text_files import UnreadableTextError, read_text
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail

@@ -13,9 +13,9 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
 log = structlog.get_logger()

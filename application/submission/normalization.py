@@ -9,9 +9,8 @@ from typing import Any
 
 from pydantic import BaseModel
 
+from orderwright.application.files.text_files import detect_encoding, strip_invisible
 from orderwright.application.submission.schema import Fee, Line, OrderSubmission, Payment, Settled, ShipTo
-from orderwright.application.support.invisible_characters import strip_invisible
-from orderwright.application.support.text_files import detect_encoding
 
 _BREAKS = re.compile(r"[\t\n\v\f\r\x85\u2028\u2029]+")
 _NESTED_MODELS: Mapping[str, type[BaseModel]] = {

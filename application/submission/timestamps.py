@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 
 from pydantic_core import PydanticCustomError
 
-from orderwright.application.support.time_input import start_of_day
+from orderwright.application.time_input import start_of_day
 
 TIMESTAMP_PATTERN = r"^\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d(:\d\d([.,]\d{1,9})?)? ?([Zz]|[+-]\d\d:?\d\d))?$"
 _FORMAT_ERROR = "must be a date such as 2026-12-24, or a timestamp with a UTC offset such as 2026-12-24T18:00:00+01:00"

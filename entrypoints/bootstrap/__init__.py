@@ -7,7 +7,7 @@ use. Code outside this package must access the database through `runtime.queries
 
 from typing import TYPE_CHECKING
 
-from orderwright.application.support.lazy_imports import loader
+from orderwright.entrypoints.lazy_imports import loader
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import processes

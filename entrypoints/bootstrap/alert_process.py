@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget

@@ -5,8 +5,8 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.text_files import read_text
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.files.text_files import read_text
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.messaging import Messaging

@@ -5,9 +5,9 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.diagnostics.heartbeat_probes import READY_S, WEB_READY_S, Heartbeat, NullHeartbeat
 from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.heartbeat_probes import READY_S, WEB_READY_S, Heartbeat, NullHeartbeat
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap import process_config
 from orderwright.entrypoints.bootstrap.alerts import Alerts

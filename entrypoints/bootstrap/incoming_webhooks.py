@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.storage import Storage
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import structlog
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry

@@ -3,10 +3,10 @@
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.outgoing_webhooks import OutgoingWebhookStore, WebhookClient
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.lease_and_settings_stores import Coordination
 from orderwright.entrypoints.bootstrap.storage import Storage

@@ -6,10 +6,10 @@ The main loop of each process updates a heartbeat. Liveness checks use the heart
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap.adapter_selection import payment_validator

@@ -7,12 +7,12 @@ from functools import cached_property, partial
 
 import structlog
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import AppendListener
 from orderwright.application.projections.projection import Projection, instantiate
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
-from orderwright.application.support.import_user_code import import_object
+from orderwright.application.user_code import import_object
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres import projections
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models

@@ -5,8 +5,8 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
 from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings

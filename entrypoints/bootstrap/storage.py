@@ -9,10 +9,10 @@ from contextlib import ExitStack
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from orderwright.application.diagnostics.schema_defects import summarize_migrations
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.health_queries import PoolerStatus
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.database_migrations import Migrations
 from orderwright.entrypoints.bootstrap.postgres_durability_check import require_durability

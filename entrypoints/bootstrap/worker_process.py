@@ -9,18 +9,17 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
 from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
 from orderwright.application.ports.messaging import Consumer, Inbound, Publisher
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
-from orderwright.application.support.gc_tuning import tune_gc
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
-from orderwright.application.support.open_file_limit import raise_open_file_limit
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, worker_settings
 from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE
+from orderwright.entrypoints.process_tuning import raise_open_file_limit, tune_gc
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender

@@ -27,18 +27,18 @@ def main() -> None:
 
 
 def _health() -> int:
-    from orderwright.application.support.heartbeat_probes import main as check_health
+    from orderwright.application.diagnostics.heartbeat_probes import main as check_health
 
     return check_health(sys.argv[2:])
 
 
 def _enable_failpoints() -> None:
-    """Enable fault injection, in test mode only. See `application.support.failpoints`."""
+    """Enable fault injection, in test mode only. See `application.diagnostics.failpoints`."""
     if "--test-mode" in sys.argv:
         sys.argv.remove("--test-mode")
         os.environ["ORDERWRIGHT_TEST_MODE"] = "1"
     if os.environ.get("ORDERWRIGHT_TEST_MODE") == "1":
-        from orderwright.application.support import failpoints
+        from orderwright.application.diagnostics import failpoints
         from orderwright.domain.errors import Misconfigured
 
         try:

@@ -32,8 +32,8 @@ def export(
     It lists commands, changes to circuit breakers, settings, users, API tokens and webhook endpoints, and access to
     personal data. The command fails if the projector does not catch up with the event log.
     """
+    from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.queries.audit_log import AuditRecord
-    from orderwright.application.support.csv_export import csv_chunks
 
     first = None if since is None else parse_time_option(cli, since, "--since")
     last = None if until is None else parse_time_option(cli, until, "--until", end_of_day=True)

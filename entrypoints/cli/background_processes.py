@@ -17,7 +17,7 @@ from orderwright.entrypoints.cli.thread_errors import exit_on_thread_error
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from orderwright.application.support.heartbeat_probes import HeartbeatPort
+    from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
     from orderwright.domain.process.jobs import Step
     from orderwright.entrypoints.bootstrap import Runtime
 

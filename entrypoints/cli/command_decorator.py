@@ -106,8 +106,8 @@ class Cli:
 
         On a terminal, commands that print data default to the warning level.
         """
+        from orderwright.application.diagnostics import logs
         from orderwright.application.settings.startup_settings import misspelled_variables
-        from orderwright.application.support import logs
 
         for name, suggestion in misspelled_variables().items():
             self.echo(f"orderwright: unknown environment variable {name}; did you mean {suggestion}?")
@@ -119,7 +119,7 @@ class Cli:
 
     def log_quietly(self) -> None:
         """Log errors only, for commands that display their own progress."""
-        from orderwright.application.support import logs
+        from orderwright.application.diagnostics import logs
 
         logs.configure(pretty=sys.stderr.isatty(), level="error")
 
@@ -142,7 +142,7 @@ class Cli:
     @staticmethod
     def echo(message: str) -> None:
         """Write a message to standard error, with control characters escaped."""
-        from orderwright.application.support.logs import printable
+        from orderwright.application.diagnostics.logs import printable
 
         sys.stderr.write("\n".join(printable(line) for line in message.split("\n")) + "\n")
 

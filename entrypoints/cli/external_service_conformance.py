@@ -129,7 +129,7 @@ def _collect_states(results: "Iterable[CheckResult]", states: set[str]) -> "Iter
 
 def _print_results(results: "Iterable[CheckResult]") -> None:
     """Print each result as it arrives, followed by its details."""
-    from orderwright.application.support.logs import printable
+    from orderwright.application.diagnostics.logs import printable
 
     for result in results:
         reasons = (

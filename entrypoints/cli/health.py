@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.application.support import heartbeat_probes
+from orderwright.application.diagnostics import heartbeat_probes
 from orderwright.entrypoints.cli.app import group
 
 app = group("health", "Liveness and readiness probes. They read a heartbeat file and open no connections.")

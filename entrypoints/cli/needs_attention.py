@@ -100,7 +100,7 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
 
 def print_items(rows: list[dict[str, Any]]) -> None:
     """Print each item on several lines, because a table would truncate its command."""
-    from orderwright.application.support.logs import printable
+    from orderwright.application.diagnostics.logs import printable
     from orderwright.domain.event_summary_formatting import format_time
 
     for row in rows:

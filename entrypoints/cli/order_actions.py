@@ -232,8 +232,8 @@ def change(  # noqa: PLR0913 - one parameter per option
     """
     from orderwright.application.commands.orders import ChangeAddress
     from orderwright.application.commands.payments import ChangePaymentToken
+    from orderwright.application.files.text_files import decode_text
     from orderwright.application.submission import parse_ship_to
-    from orderwright.application.support.text_files import decode_text
 
     if (ship_to is None) == (payment_token_file is None):
         raise Usage("specify either --ship-to or --payment-token-file")

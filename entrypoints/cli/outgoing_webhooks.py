@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import msgspec
 import typer
 
-from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.background_processes import WithParent, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
     from orderwright.application.outgoing_webhooks.manager import WebhookManager

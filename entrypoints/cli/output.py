@@ -57,7 +57,7 @@ def to_json(value: object) -> str:
 
 def cell(value: object) -> str:
     """Format a value for a table cell."""
-    from orderwright.application.support.logs import printable
+    from orderwright.application.diagnostics.logs import printable
 
     match value:
         case None:

@@ -40,9 +40,9 @@ def report(
 
     The range includes its first and last day, in the configured time zone. Amounts are decimals, such as 12.50.
     """
+    from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.reports import REPORTS
     from orderwright.application.reports.period import Period
-    from orderwright.application.support.csv_export import csv_chunks
 
     try:
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))

@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.signals import stop_with_parent
 
 if TYPE_CHECKING:
-    from orderwright.application.support.heartbeat_probes import Heartbeat, NullHeartbeat
+    from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
     from orderwright.entrypoints.bootstrap.simulator import Behavior
 
 
@@ -89,7 +89,7 @@ def _check_host(host: str, *, exposed: bool) -> None:
 
 
 def _heartbeat(cli: Cli) -> "Heartbeat | NullHeartbeat":
-    from orderwright.application.support.heartbeat_probes import Heartbeat, NullHeartbeat
+    from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
 
     directory = cli.settings.runtime_dir
     return NullHeartbeat() if directory is None else Heartbeat(directory, "simulator", live_s=cli.settings.stuck_s)

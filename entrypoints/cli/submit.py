@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated, BinaryIO
 
 import typer
 
-from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -26,6 +25,7 @@ from orderwright.entrypoints.cli.order_file_options import (
 )
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.submit_output import print_preview, print_report, submit_progress
+from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
     from io import FileIO

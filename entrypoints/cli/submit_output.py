@@ -29,7 +29,7 @@ def print_report(cli: Cli, report: "SubmitReport", rejects: Path | None, *, impo
 
 def print_preview(cli: Cli, preview: "Preview", rejects: Path | None) -> None:
     """Print the result of a dry run."""
-    from orderwright.application.support.logs import printable
+    from orderwright.application.diagnostics.logs import printable
 
     report = preview.report
     print_problems(cli, report, rejects)

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.application.support.time_input import parse_time
+from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage

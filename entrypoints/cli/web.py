@@ -5,16 +5,16 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, BackgroundProcess, WithParent, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.legacy_aliases import canonical_name
+from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
-    from orderwright.application.support.heartbeat_probes import HeartbeatPort
+    from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
     from orderwright.entrypoints.bootstrap import Runtime
 
 

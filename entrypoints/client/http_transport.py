@@ -14,7 +14,7 @@ from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation, Request
 from orderwright.application.api.scopes import Scope
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
-from orderwright.application.support.trace_context import trace_headers
+from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.domain.errors import CommandRefused, Misconfigured, OutcomeUnknown, RateLimited, Unavailable
 from orderwright.domain.id_encoding import encode_id
 

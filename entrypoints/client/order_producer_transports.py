@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Protocol
 from urllib.parse import urlsplit
 from uuid import uuid4
 
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.application.intake.accept import Outcome
 from orderwright.application.intake.reply_codec import decode_outcome
 from orderwright.application.ports.messaging import (
@@ -22,8 +24,6 @@ from orderwright.application.ports.messaging import (
     Publisher,
 )
 from orderwright.application.submission import OrderSubmission, parse_order
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.trace_context import trace_headers
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
 
 if TYPE_CHECKING:

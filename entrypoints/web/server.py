@@ -27,7 +27,7 @@ from waitress.server import TcpWSGIServer
 from waitress.task import ErrorTask
 
 from orderwright.application.api.error_responses import MEDIA_TYPE, to_problem
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Response
 
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
-from orderwright.application.support.trace_context import use_traceparent
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.database_check import DatabaseCheck

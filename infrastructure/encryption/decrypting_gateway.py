@@ -15,8 +15,8 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles
-from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
     MISSING_DATA,

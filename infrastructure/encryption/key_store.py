@@ -16,7 +16,7 @@ from time import monotonic
 
 from msgspec.structs import replace
 
-from orderwright.application.support.greenlets import run_blocking
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed, normalize_email
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey, read_person

@@ -18,8 +18,8 @@ import urllib3
 from urllib3.exceptions import HTTPError, SSLError
 from urllib3.exceptions import TimeoutError as Timeout
 
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.randomness import default_rng
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import Json, Reply

@@ -21,9 +21,9 @@ from typing import Any
 
 import httptools
 
-from orderwright.application.support.greenlets import READABLE, WRITABLE, wait_until_ready
-from orderwright.application.support.socket_deadline import Deadline
+from orderwright.application.concurrency.greenlets import READABLE, WRITABLE, wait_until_ready
 from orderwright.infrastructure.gateways.proxy import Proxy
+from orderwright.infrastructure.sockets.socket_deadline import Deadline
 
 MAX_HEADER_BYTES = 131_072
 MAX_BODY_BYTES = 1_048_576

@@ -14,12 +14,12 @@ from threading import BoundedSemaphore, Lock
 from time import monotonic
 from urllib.parse import urlsplit
 
-from orderwright.application.support.greenlets import run_blocking
-from orderwright.application.support.socket_deadline import Watchdog, watchdog
-from orderwright.application.support.trace_context import current_traceparent
+from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.diagnostics.trace_context import current_traceparent
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
 from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
 from orderwright.infrastructure.gateways.proxy import proxy_for
+from orderwright.infrastructure.sockets.socket_deadline import Watchdog, watchdog
 
 KEEP_IDLE_S = 15.0
 

@@ -12,7 +12,7 @@ from typing import Protocol, TypeVar, runtime_checkable
 
 import structlog
 
-from orderwright.application.support.greenlets import run_blocking
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall, LostCalls, Pending

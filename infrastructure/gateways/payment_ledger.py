@@ -11,8 +11,8 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
-from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
 from orderwright.infrastructure.gateways import http_endpoints, responses

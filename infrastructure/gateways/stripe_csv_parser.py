@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-from orderwright.application.support.csv_reader import Column, Row, Table
-from orderwright.application.support.text_files import TextLines
+from orderwright.application.files.csv_reader import Column, Row, Table
+from orderwright.application.files.text_files import TextLines
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment

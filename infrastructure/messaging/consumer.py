@@ -9,14 +9,14 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from time import monotonic
 
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.self_pipe import Waker
 from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
 from orderwright.infrastructure.messaging.hardening import Check
 from orderwright.infrastructure.messaging.settings import checked_queues
+from orderwright.infrastructure.sockets.self_pipe import Waker
 
 log = logging.getLogger(__name__)
 

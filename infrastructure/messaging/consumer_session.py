@@ -15,13 +15,13 @@ from time import monotonic
 
 from kombu.message import Message
 
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.support.randomness import default_rng
-from orderwright.application.support.self_pipe import Waker
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.hardening import Check
 from orderwright.infrastructure.messaging.type_aliases import Untyped
+from orderwright.infrastructure.sockets.self_pipe import Waker
 
 log = logging.getLogger(__name__)
 

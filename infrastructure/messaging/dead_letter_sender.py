@@ -5,9 +5,9 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.application.ports.dead_letters import BODY_LIMIT, UNREADABLE_LIMIT
 from orderwright.application.ports.messaging import Inbound, Outbound, Publisher
-from orderwright.application.support.trace_context import trace_headers
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

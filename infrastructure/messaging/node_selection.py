@@ -8,7 +8,7 @@ connections therefore avoid that node.
 from collections.abc import Sequence
 from time import monotonic
 
-from orderwright.application.support.randomness import default_rng
+from orderwright.application.concurrency.randomness import default_rng
 
 FAILURE_TTL_S = 15.0
 

@@ -16,7 +16,6 @@ from typing import Any
 import psycopg
 from psycopg import sql
 
-from orderwright.application.support.socket_deadline import watchdog
 from orderwright.infrastructure.messaging.connection import BrokerTimeout
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres_failover import (
@@ -26,6 +25,7 @@ from orderwright.infrastructure.postgres_failover import (
     reject_stale_primary,
     session_pid,
 )
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 
 Row = tuple[Any, ...]
 

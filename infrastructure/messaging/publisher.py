@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self, TypeVar
 
+from orderwright.application.diagnostics.failpoints import passing, reach
 from orderwright.application.ports.messaging import Outbound
-from orderwright.application.support.failpoints import passing, reach
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured, Poison
 from orderwright.infrastructure.messaging.connection import BrokerConnection, BrokerTimeout
 from orderwright.infrastructure.messaging.settings import checked_queues

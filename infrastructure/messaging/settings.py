@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
 
+from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.messaging import MAX_BODY_BYTES, QUEUE_NAME
-from orderwright.application.support.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
 
 KIND_BY_SCHEME: dict[str, Literal["amqp", "memory", "pgmq"]] = {

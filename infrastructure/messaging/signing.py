@@ -23,8 +23,8 @@ from time import monotonic
 
 import orjson
 
+from orderwright.application.files.text_files import UnreadableTextError, read_text
 from orderwright.application.ports.messaging import Inbound, Outbound
-from orderwright.application.support.text_files import UnreadableTextError, read_text
 from orderwright.domain.errors import Misconfigured
 
 log = logging.getLogger(__name__)

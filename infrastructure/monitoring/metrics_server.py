@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import structlog
 from prometheus_client import CollectorRegistry, Gauge, ProcessCollector, disable_created_metrics, start_http_server
 
-from orderwright.application.support.heartbeat_probes import READY_S, HeartbeatPort
+from orderwright.application.diagnostics.heartbeat_probes import READY_S, HeartbeatPort
 from orderwright.domain.errors import Misconfigured
 
 log = structlog.get_logger()

@@ -14,10 +14,10 @@ from prometheus_client.registry import Collector
 
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
+from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.intake.outbox_interface import Outbox
 from orderwright.application.ports.outgoing_webhooks import EndpointStatus
 from orderwright.application.projections.query_interface import ProjectionStatus
-from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.process.jobs import Step, StepQueueStats
 from orderwright.domain.process.order_problems import Kind

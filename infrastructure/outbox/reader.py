@@ -13,9 +13,9 @@ from datetime import timedelta
 from psycopg import IsolationLevel
 from psycopg import errors as pg
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.intake.outbox_interface import BatchHandler, PendingOrder
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, transaction, with_timeout
 

@@ -11,11 +11,11 @@ from collections.abc import Callable
 import psycopg
 import structlog
 
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.self_pipe import Waker
+from orderwright.application.concurrency.backoff import Backoff
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres_failover import is_stale_primary
+from orderwright.infrastructure.sockets.self_pipe import Waker
 
 log = structlog.get_logger()
 

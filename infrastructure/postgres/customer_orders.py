@@ -7,7 +7,7 @@ recent orders and needs no running projector.
 import time
 from collections.abc import Collection, Iterator
 
-from orderwright.application.support.batches import batches
+from orderwright.application.concurrency.batches import batches
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load

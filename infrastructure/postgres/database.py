@@ -17,10 +17,10 @@ from psycopg import errors as pg
 from psycopg.conninfo import conninfo_to_dict
 from psycopg_pool import ConnectionPool, PoolTimeout
 
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.socket_deadline import watchdog
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Poison, StoreUnavailable
 from orderwright.infrastructure import postgres_failover
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from orderwright.infrastructure.tls_warning import warn_if_database_unverified
 
 log = structlog.get_logger()

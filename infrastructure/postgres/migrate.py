@@ -14,10 +14,10 @@ import psycopg
 from psycopg import sql
 from psycopg.errors import InsufficientPrivilege
 
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.randomness import default_rng
-from orderwright.application.support.schema_defects import RESTORE_ADVICE
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.schema_defects import RESTORE_ADVICE
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.infrastructure.postgres import pgmq_install
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations

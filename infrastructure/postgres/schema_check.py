@@ -11,7 +11,7 @@ from functools import cache
 from importlib.resources import files
 from typing import NamedTuple
 
-from orderwright.application.support.schema_defects import SchemaDefect, advise, summarize
+from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize
 from orderwright.infrastructure.postgres.database import (
     Connection,
     IncompleteSchema,

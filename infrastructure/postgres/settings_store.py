@@ -16,7 +16,6 @@ from psycopg.conninfo import conninfo_to_dict
 from psycopg.pq import TransactionStatus
 
 from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
-from orderwright.application.support.self_pipe import Waker
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import wait_for_notification
 from orderwright.infrastructure.postgres.database import (
@@ -29,6 +28,7 @@ from orderwright.infrastructure.postgres.database import (
 )
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres_failover import is_stale_primary
+from orderwright.infrastructure.sockets.self_pipe import Waker
 
 POLL_INTERVAL_S = 0.5
 DEFAULT_PORT = "5432"

@@ -11,8 +11,8 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.restore import Restore
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import structlog
 
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
 from orderwright.infrastructure.simulator.call_types import Call, Reply
 from orderwright.infrastructure.simulator.connection import Connection

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.files import json_stream_splitter, secret_files, text_files
 from orderwright.application.submission import parse, schema, validation_errors
-from orderwright.application.support import json_stream_splitter, secret_files, text_files
 from orderwright.infrastructure.gateways import connection, response_classification
 from orderwright.infrastructure.messaging import wakeup_codec
 from orderwright.infrastructure.messaging.settings import BrokerSettings

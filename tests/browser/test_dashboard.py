@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
 @pytest.fixture
 def sign_in(shop: Shop, user: DashboardDriver, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[Role], None]]:
     """Return a function that adds and signs in a user with a role. Teardown re-enables the startup link."""
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     added: list[Role] = []
 
     def users(*arguments: str) -> None:

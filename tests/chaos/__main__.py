@@ -15,7 +15,7 @@ from pathlib import Path
 from threading import Lock
 from time import monotonic
 
-from orderwright.application.support.failpoints import POINTS
+from orderwright.application.diagnostics.failpoints import POINTS
 from tests.chaos.group_runner import run_group
 from tests.chaos.matrix import Outcome, Row, load_rows, select, sort_key
 from tests.chaos.pytest_runner import run_test_rows

@@ -12,7 +12,7 @@ import urllib3
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
-from orderwright.application.support import heartbeat_probes
+from orderwright.application.diagnostics import heartbeat_probes
 from orderwright.infrastructure.postgres import grants
 from tests.deploy.manifests import base, containers
 from tests.deploy.test_compose import SERVICES, drop_roles

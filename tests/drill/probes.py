@@ -13,7 +13,7 @@ import amqp
 import psycopg
 from amqp.exceptions import MessageNacked
 
-from orderwright.application.support.socket_deadline import watchdog
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from tests.chaos.observer import Observer
 from tests.servers.etcd import EtcdCluster, EtcdMember
 from tests.servers.rabbitmq_cluster import RabbitCluster, RabbitMember

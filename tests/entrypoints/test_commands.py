@@ -39,7 +39,7 @@ def desk(runtime):
 
 @pytest.fixture
 def cli(database, monkeypatch, tmp_path):
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "address.json").write_text(json.dumps(ADDRESS))
     env = {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": "memory://"}

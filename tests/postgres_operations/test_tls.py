@@ -9,7 +9,7 @@ import pytest
 from psycopg.conninfo import make_conninfo
 from structlog.testing import capture_logs
 
-from orderwright.application.support.secret_files import FileText
+from orderwright.application.files.secret_files import FileText
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure import tls_warning
 from orderwright.infrastructure.embedded.binaries import Binaries, inspect

@@ -10,8 +10,8 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.engine.wakeups import best_effort
-from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
 from orderwright.domain.process.jobs import Job

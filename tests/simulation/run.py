@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import structlog
 
-from orderwright.application.support import failpoints
+from orderwright.application.diagnostics import failpoints
 from tests.simulation.determinism_guard import detect_nondeterminism
 from tests.simulation.final_checks import check_final_state
 from tests.simulation.scenario import Scenario, ScheduledFault

@@ -17,10 +17,10 @@ from msgspec.structs import replace
 from orderwright.application.breakers.worker_interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.stock import ReceiveStock
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import StoreUnavailable

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Protocol
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer
 from orderwright.workers.intake.consumer import IntakeConsumer

@@ -353,7 +353,7 @@ def test_old_secret_signs_only_during_the_overlap_and_secrets_are_encrypted(webh
 
 
 def test_endpoint_is_managed_with_the_cli(shop, database, monkeypatch):
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
 
     def run(line):
         environment = {"DATABASE_URL": database, "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1"}

@@ -5,9 +5,9 @@ A failure always raises an alert. A warning raises an alert only if an operator 
 
 from collections.abc import Iterable, Mapping
 
+from orderwright.application.diagnostics.logs import printable
 from orderwright.application.doctor import Finding
 from orderwright.application.queries import attention_health_findings
-from orderwright.application.support.logs import printable
 from orderwright.workers.alerts.throttling import Alert
 
 ALERTING_WARNINGS = frozenset(

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING
 import msgspec
 import structlog
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.ports.alerts import AlertChannel
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import ScanResult

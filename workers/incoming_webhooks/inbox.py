@@ -18,9 +18,9 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.payments import (
     SyncAfterWebhook,
 )
+from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.incoming_webhooks import EASYPOST, SERVICES, WebhookEvent
-from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.jobs import Step

@@ -23,6 +23,10 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.files.text_files import UnreadableTextError, decode_text
 from orderwright.application.intake.accept import Outcome, Refused
 from orderwright.application.ports.messaging import INTAKE_QUEUE, Consumer, Inbound
 from orderwright.application.submission import (
@@ -35,10 +39,6 @@ from orderwright.application.submission import (
     parse_order,
     unreadable,
 )
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.support.text_files import UnreadableTextError, decode_text
 from orderwright.domain.errors import BrokerUnavailable, IntakeClosed, StoreUnavailable
 from orderwright.workers.intake.replies import ReplySender, can_reply
 

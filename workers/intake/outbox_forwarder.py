@@ -13,12 +13,12 @@ from hashlib import sha256
 
 import structlog
 
+from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.intake.accept import Refused
 from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.application.ports.messaging import INTAKE_QUEUE
 from orderwright.application.submission import Refusal, parse_order
-from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import IntakeClosed, StoreUnavailable
 from orderwright.workers.intake.consumer import STOP_TIMEOUT_S, Acceptor, IntakeConsumer, redact_card_data
 

@@ -12,8 +12,8 @@ from orderwright.application.breakers import model
 from orderwright.application.breakers.call_window import CallWindow
 from orderwright.application.breakers.model import Limits, State
 from orderwright.application.breakers.state_machine import apply
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.outgoing_webhooks import Response
-from orderwright.application.support.randomness import default_rng
 
 LIMITS = Limits(permits=1, release_floor=20.0, doubling_s=2.0, burst_s=1.0, pause_cap_s=3_600.0)
 

@@ -16,6 +16,8 @@ from http import HTTPStatus
 import structlog
 
 from orderwright.application.breakers.model import State
+from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.feed.reader import type_names
 from orderwright.application.leases.manager import Lease
@@ -34,8 +36,6 @@ from orderwright.application.ports.outgoing_webhooks import (
     Response,
     WebhookClient,
 )
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.randomness import default_rng
 from orderwright.workers.outgoing_webhooks.endpoint_breaker import EndpointBreaker
 
 log = structlog.get_logger()

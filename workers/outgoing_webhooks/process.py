@@ -12,11 +12,11 @@ from threading import Event, Thread
 
 import structlog
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.feed.subscriptions import lease_name
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.leases import LeaseLost, LeaseTaken
 from orderwright.application.ports.outgoing_webhooks import Endpoint
-from orderwright.application.support.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.outgoing_webhooks.endpoint_sender import EndpointSender, SenderDependencies
 

@@ -17,11 +17,11 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
 from orderwright.application.ports.leases import Grant
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import Transient
 
 log = structlog.get_logger()

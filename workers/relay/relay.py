@@ -19,13 +19,13 @@ from typing import Protocol
 import structlog
 
 from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, steps_not_calling
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.randomness import default_rng
+from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
 from orderwright.application.ports.store import JobQueue
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
-from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.process.jobs import Step
 from orderwright.workers.relay.partition_assignment import Assignment, full_assignment

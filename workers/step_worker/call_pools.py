@@ -12,8 +12,8 @@ from queue import Empty, SimpleQueue
 
 from msgspec import Struct
 
+from orderwright.application.concurrency.greenlets import GreenletScheduler
 from orderwright.application.engine.order_runner import Call
-from orderwright.application.support.greenlets import GreenletScheduler
 
 
 class QueuedCall(Struct, frozen=True, kw_only=True):
@@ -188,7 +188,7 @@ class ThreadCallPool(CallPool):
 
 
 class GreenletCallPool(CallPool):
-    """Greenlet pool for adapters that block only through `application.support.greenlets`. Pools share one thread."""
+    """Greenlet pool for adapters that block only through `application.concurrency.greenlets`. Pools share one thread."""
 
     def __init__(self, dependency: str, work: CallerLoop, scheduler: GreenletScheduler) -> None:
         super().__init__(dependency, work)

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from orderwright.application.breakers.worker_interfaces import Breakers, Grants
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.store import JobQueue
-from orderwright.application.support.randomness import default_rng
 from orderwright.domain.outside import Request
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.restore import Restore

@@ -15,8 +15,8 @@ from collections import Counter, deque
 from collections.abc import Callable, Sequence
 
 from orderwright.application.breakers.worker_interfaces import steps_calling, steps_not_calling
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Inputs
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.jobs import Job, Step
 from orderwright.workers.step_worker.bulkhead import Bulkhead

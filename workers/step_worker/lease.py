@@ -11,9 +11,9 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.leases.manager import boot_clock
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()

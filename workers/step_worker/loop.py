@@ -24,11 +24,11 @@ from collections.abc import Iterable, Iterator
 
 import structlog
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions
 from orderwright.application.engine.retry import RetryDecider, is_unexpected
 from orderwright.application.ports.store import AppendResult
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY

@@ -19,11 +19,11 @@ from typing import Protocol
 import structlog
 
 from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers
+from orderwright.application.concurrency.greenlets import GreenletScheduler, run_blocking
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
-from orderwright.application.support.failpoints import reach
-from orderwright.application.support.greenlets import GreenletScheduler, run_blocking
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.jobs import Job, Step

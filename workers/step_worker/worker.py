@@ -18,10 +18,10 @@ from dataclasses import asdict
 import structlog
 
 from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, Grants
+from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource

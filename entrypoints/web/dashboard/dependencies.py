@@ -4,9 +4,9 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
 from orderwright.application.queries.pipeline_overview import SHORT_TTL_S
-from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.domain.process.order_problems import Kind
 from orderwright.entrypoints.bootstrap.web_users import WebUsers, web_users
 

@@ -8,7 +8,7 @@ from werkzeug import Response
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
-from orderwright.application.support.time_input import parse_date, start_of_day
+from orderwright.application.time_input import parse_date, start_of_day
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units

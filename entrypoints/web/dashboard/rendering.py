@@ -15,8 +15,8 @@ import orjson
 from jinja2 import Environment
 from markupsafe import Markup
 
+from orderwright.application.files.html_templates import html_environment
 from orderwright.application.queries.display_formatting import format_money
-from orderwright.application.support.html_templates import html_environment
 from orderwright.entrypoints.web.dashboard import display_text
 
 

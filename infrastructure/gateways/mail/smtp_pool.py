@@ -6,12 +6,12 @@ The pool never resends a failed email, because the job queue schedules all retri
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 
-from orderwright.application.support.socket_deadline import Deadline, watchdog
 from orderwright.domain.errors import Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.mail.message import Message
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
 from orderwright.infrastructure.gateways.mail.smtp_session import Session, open_session
+from orderwright.infrastructure.sockets.socket_deadline import Deadline, watchdog
 
 KEEP_IDLE_S = 15.0
 CHECK_TIMEOUT_S = 10.0

@@ -15,13 +15,13 @@ from base64 import b64encode
 from select import POLLIN, poll
 from time import monotonic
 
-from orderwright.application.support.socket_deadline import Deadline
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.connection import Endpoint, open_socket
 from orderwright.infrastructure.gateways.mail.message import Message
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
 from orderwright.infrastructure.gateways.mail.smtp_replies import Reply, check_rejection, raise_for_reply
+from orderwright.infrastructure.sockets.socket_deadline import Deadline
 
 _LEADING_DOT = re.compile(rb"^\.", re.MULTILINE)
 

@@ -15,7 +15,7 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import Path
 
-from orderwright.application.support.text_files import UnreadableTextError, decode_text
+from orderwright.application.files.text_files import UnreadableTextError, decode_text
 from orderwright.infrastructure.gateways.mail.locale_formatting import locale
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 

@@ -9,8 +9,8 @@ and update metadata in one atomic operation.
 
 from collections.abc import Mapping
 
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.payment_bindings import InstallationRecord, PaymentBindings
-from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.domain.outside import CapturePayment, RefundPayment, Refused, VoidPayment

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.partition_hashing import partition_of
 from orderwright.application.projections.projection import Projection
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.streams import partition_key
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, versions

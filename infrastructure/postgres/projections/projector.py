@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.application.projections.projection import Projection
-from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.projections import checkpoints

@@ -11,9 +11,9 @@ from typing import Literal, Self
 
 from psycopg.sql import SQL
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.feed.reader import wait_for_position
 from orderwright.application.projections.projection import Projection
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, versions

@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 
 from psycopg import errors as pg
 
+from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.projections.projection import Projection
-from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Connection

@@ -60,7 +60,7 @@ def test_doctor_shows_what_a_worker_currently_reports(database):
 
 def test_the_dashboard_shows_a_new_bottleneck_after_one_report_interval(database, monkeypatch):
     clock = SimpleNamespace(monotonic=lambda: 0.0)
-    monkeypatch.setattr("orderwright.application.support.ttl_cache.time", clock)
+    monkeypatch.setattr("orderwright.application.concurrency.ttl_cache.time", clock)
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
         store, pipeline = runtime.storage.store(), runtime.queries.pipeline
         assert pipeline.bottleneck() is None

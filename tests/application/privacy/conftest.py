@@ -116,7 +116,7 @@ class Site:
 def site(postgres_server, database, monkeypatch, tmp_path):
     monkeypatch.setenv("ORDERWRIGHT_LOG_LEVEL", "error")
     monkeypatch.setenv("ORDERWRIGHT_DATA_DIR", str(tmp_path))
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 0)
     with ExitStack() as exit_stack:
         yield Site(postgres_server, database, monkeypatch, tmp_path / "forgotten.jsonl", exit_stack)

@@ -22,7 +22,7 @@ covered_by_tests(
     f"{MIGRATE}::test_killed_migration_is_rolled_back_and_the_next_runner_applies_it",
     f"{MIGRATE}::test_two_migrators_at_once_apply_every_file_once",
     f"{MIGRATE}::test_lock_timeout_names_the_other_runner",
-    "tests/application/support/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
+    "tests/application/diagnostics/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
 )
 covered_by_tests(
     "F1b",

@@ -6,8 +6,8 @@ from threading import Thread
 import urllib3
 
 from orderwright.application.api.scopes import Scope
+from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.settings.startup_settings import load
-from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.api_dependencies import api_tokens
 from orderwright.entrypoints.web.server import Address

@@ -101,7 +101,7 @@ def test_every_operation_requires_its_scope(api):
 
 
 def test_a_token_is_hashed_audited_and_revocable(api, module_database, monkeypatch):
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     run = partial(CliRunner(env={"DATABASE_URL": module_database}).invoke, app)
     create = ["tokens", "create", "erp", "--scope", "submit", "--scope", "read"]
     token = run(create).stdout.strip()

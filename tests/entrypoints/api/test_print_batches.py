@@ -72,7 +72,7 @@ def test_the_cli_writes_a_private_file_and_reports_skipped_parcels(database, tmp
     def run(*arguments):
         return CliRunner().invoke(app, ["parcels", *arguments], env={"DATABASE_URL": database})
 
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     monkeypatch.chdir(tmp_path)
     file = tmp_path / "labels.html"
     assert (run("labels", "o1", "--parcel", "2").exit_code, file.exists()) == (3, False)

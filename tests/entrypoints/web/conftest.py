@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from pydantic import SecretStr
 
+from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import WebProcess, build_web_process

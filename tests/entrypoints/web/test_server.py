@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.support.heartbeat_probes import NullHeartbeat
+from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.web import server
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import Mount, WebProcess

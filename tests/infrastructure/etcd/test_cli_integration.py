@@ -37,7 +37,7 @@ def settings(etcd: EtcdCluster, database: str, tmp_path: Path) -> Settings:
 @pytest.fixture
 def run(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Run]:
     """Provide a CLI runner that returns parsed JSON, or the output on failure. Logs are kept out of the result."""
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     structlog.configure(logger_factory=structlog.PrintLoggerFactory(sys.stderr))
     assert settings.database_url is not None
     monkeypatch.setenv("DATABASE_URL", settings.database_url.get_secret_value())

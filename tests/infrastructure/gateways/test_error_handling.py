@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.support.greenlets import GreenletScheduler
+from orderwright.application.concurrency.greenlets import GreenletScheduler
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import (
     Answer,

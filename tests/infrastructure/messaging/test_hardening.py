@@ -7,8 +7,8 @@ import kombu.compression
 import kombu.serialization
 import pytest
 
-from orderwright.application.support.self_pipe import Waker
 from orderwright.infrastructure.messaging.hardening import harden_kombu
+from orderwright.infrastructure.sockets.self_pipe import Waker
 
 
 @pytest.mark.parametrize("name", ["gzip", "application/x-gzip", "bzip2", "lzma", "zstd"])

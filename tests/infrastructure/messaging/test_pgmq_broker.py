@@ -14,7 +14,6 @@ from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
-from orderwright.application.support.self_pipe import Waker
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.messaging.broker import Broker, connect
@@ -22,6 +21,7 @@ from orderwright.infrastructure.messaging.consumer_session import Handlers, Sess
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres import pgmq_install
+from orderwright.infrastructure.sockets.self_pipe import Waker
 from tests.contracts.broker import BrokerContract
 from tests.contracts.inbox import TIMEOUT_S, Inbox, receiving
 from tests.contracts.poison_messages import PoisonMessageContract

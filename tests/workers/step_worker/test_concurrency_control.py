@@ -8,13 +8,13 @@ from types import SimpleNamespace
 import pytest
 
 from orderwright.application.breakers.worker_interfaces import AllClosed
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.settings_store import Revision
 from orderwright.application.settings.runtime_settings import effective
 from orderwright.application.settings.startup_settings import load
-from orderwright.application.support import open_file_limit
-from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain.errors import RateLimited
 from orderwright.domain.outside import Refused
+from orderwright.entrypoints import process_tuning
 from orderwright.entrypoints.bootstrap.adapter_selection import build_router
 from orderwright.entrypoints.bootstrap.process_config import worker_settings
 from orderwright.entrypoints.bootstrap.worker_process import fit_to_open_file_limit
@@ -144,7 +144,7 @@ def test_adapters_determine_the_ceilings():
 @pytest.mark.parametrize(("hard", "soft", "ceiling"), [(4096, 768, 256), (512, 512, 128), (256, 256, 16)])
 def test_ceilings_fit_the_open_file_limit(monkeypatch, hard, soft, ceiling):
     limits = [(256, hard)]
-    monkeypatch.setattr(open_file_limit.resource, "getrlimit", lambda _: limits[-1])
-    monkeypatch.setattr(open_file_limit.resource, "setrlimit", lambda _, new: limits.append(new))
+    monkeypatch.setattr(process_tuning.resource, "getrlimit", lambda _: limits[-1])
+    monkeypatch.setattr(process_tuning.resource, "setrlimit", lambda _, new: limits.append(new))
     assert fit_to_open_file_limit({"risk": 256, "mail": 256}) == {"risk": ceiling, "mail": ceiling}
     assert limits[-1] == (soft, hard)

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy
-from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request

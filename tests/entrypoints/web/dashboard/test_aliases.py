@@ -65,7 +65,7 @@ def test_legacy_choice_fields_are_parsed(shop, admin, path, old, new, value):
 
 
 def test_legacy_sign_in_form_and_role_checks(database, dashboard, monkeypatch):
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     add_users(database, Role.LOOK)
     browser = Browser(dashboard)
     assert browser.get("/letters").status_code == 401

@@ -19,7 +19,7 @@ SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}
 
 @pytest.fixture(autouse=True)
 def _keep_logging_config(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
 
 
 def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:

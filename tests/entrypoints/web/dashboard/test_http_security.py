@@ -9,8 +9,8 @@ from urllib.parse import urlencode
 
 import pytest
 
+from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.settings.startup_settings import load
-from orderwright.application.support.heartbeat_probes import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hash_password

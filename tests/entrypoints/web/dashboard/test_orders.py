@@ -85,7 +85,7 @@ def test_email_search_keeps_the_email_address_out_of_the_url(shop: PostgresShop,
 def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
     shop: PostgresShop, database: str, admin: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     with Client.connect(database, by="test") as client:
         client.submit(document(order_id="o1", payment={"token": "cus_first/pm_1"}))
         client.execute(commands.ChangePaymentToken("o1", token="cus_second/pm_2"))

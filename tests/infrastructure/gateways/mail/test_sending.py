@@ -14,7 +14,6 @@ from urllib.parse import quote
 import pytest
 from msgspec import structs
 
-from orderwright.application.support.socket_deadline import watchdog
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted
@@ -27,6 +26,7 @@ from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
 from orderwright.infrastructure.gateways.mail.smtp_session import open_session
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from tests.servers.certificates import Certificates
 from tests.servers.echo import echo_servers
 from tests.servers.smtp import DROP, PASSWORD, SILENCE, USER, SmtpServer, smtp_server

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from orderwright.application.support.socket_deadline import Watchdog
+from orderwright.infrastructure.sockets.socket_deadline import Watchdog
 
 
 @pytest.fixture

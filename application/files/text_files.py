@@ -10,6 +10,7 @@ Windows-1252 is the wrong encoding, IDs and numbers are still read correctly, bu
 import codecs
 import io
 import json
+import re
 from collections.abc import Generator, Iterable, Iterator
 from itertools import chain
 from pathlib import Path
@@ -23,6 +24,9 @@ _UTF8_BOM = codecs.BOM_UTF8
 _BOMS = (_UTF8_BOM, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _COMPRESSED = (b"PK\x03\x04", b"\x1f\x8b")
 _FALLBACK_ENCODING = "cp1252"  # used by Excel and Notepad in Western Europe and the Americas
+# Soft hyphens, zero-width spaces and direction marks. Joiners (U+200C, U+200D) stay: Persian and emoji need them.
+# The right-to-left override (U+202E) stays, so that validation rejects it: removing it would reverse the visible text.
+_INVISIBLE = re.compile(r"[\u00ad\u061c\u200b\u200e\u200f\u202a-\u202d\u2060\u2066-\u2069\ufeff]")
 
 
 class UnreadableTextError(OrderwrightError):
@@ -119,3 +123,8 @@ class TextLines:
             self.notices = [f"{self.path} is not UTF-8; it was read as Windows-1252"]
             return line.encode(errors="surrogateescape").decode(_FALLBACK_ENCODING, errors="replace")
         return line
+
+
+def strip_invisible(text: str) -> str:
+    """Return the text without invisible formatting characters."""
+    return text if text.isascii() else _INVISIBLE.sub("", text)

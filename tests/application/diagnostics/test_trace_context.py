@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.support.trace_context import current_traceparent, parse_traceparent, use_traceparent
+from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent, use_traceparent
 
 TRACE, SPAN = "ab" * 16, "cd" * 8
 VALID = f"00-{TRACE}-{SPAN}-01"

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.files.secret_files import FileText, reload_secret
 from orderwright.application.settings.startup_settings import load
-from orderwright.application.support.secret_files import FileText, reload_secret
 from orderwright.domain.errors import Misconfigured
 
 

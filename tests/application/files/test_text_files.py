@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.support.text_files import (
+from orderwright.application.files.text_files import (
     MAX_LINE_LENGTH,
     TextLines,
     UnreadableTextError,

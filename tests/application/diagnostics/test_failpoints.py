@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.support import failpoints
-from orderwright.application.support.failpoints import InjectedFault, arm, passing, reach
+from orderwright.application.diagnostics import failpoints
+from orderwright.application.diagnostics.failpoints import InjectedFault, arm, passing, reach
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown
 
 ROOT = Path(__file__).parents[3]

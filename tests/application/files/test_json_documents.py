@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.support import json_stream_splitter
-from orderwright.application.support.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files import json_stream_splitter
+from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
 
 ORDERS = [
     {"order_id": "A", "note": 'brackets: ]}{[ and a quote " and \\', "lines": [{"sku": "x"}, {"sku": "y"}]},

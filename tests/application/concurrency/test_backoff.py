@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from orderwright.application.support.backoff import Backoff
+from orderwright.application.concurrency.backoff import Backoff
 
 
 def almost_one() -> float:

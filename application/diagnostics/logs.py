@@ -12,7 +12,7 @@ from typing import Any, Literal, TextIO
 
 import structlog
 
-from orderwright.application.support.trace_context import current_traceparent, parse_traceparent
+from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 from orderwright.domain.id_encoding import decode_id
 
 ALLOWED = frozenset(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.support.heartbeat_probes import RUNTIME_DIR_VARIABLE, Heartbeat, main
+from orderwright.application.diagnostics.heartbeat_probes import RUNTIME_DIR_VARIABLE, Heartbeat, main
 from tests.waiting import await_that
 
 ROOT = Path(__file__).parents[3]

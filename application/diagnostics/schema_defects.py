@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 MAX_LISTED = 10
+MAX_LISTED_MIGRATIONS = 3
 RESTORE_ADVICE = (
     "If this database was just restored, the restore was incomplete: restore the backup again into an empty database "
     "(docs/operations/backup.md)."
@@ -31,3 +32,12 @@ def advise(defects: Sequence[SchemaDefect]) -> list[str]:
     repairs = list(dict.fromkeys(defect.repair for defect in defects))
     more = ["Then run `orderwright migrate check` for the remaining repairs."] if len(repairs) > MAX_LISTED else []
     return [RESTORE_ADVICE, "Otherwise, run as the schema owner (SQL in psql):", *repairs[:MAX_LISTED], *more]
+
+
+def summarize_migrations(pending: Sequence[str]) -> str:
+    """List the names, or give the count and range if there are many."""
+    return (
+        ", ".join(pending)
+        if len(pending) <= MAX_LISTED_MIGRATIONS
+        else f"{len(pending)} migrations, from {pending[0]} to {pending[-1]}"
+    )

@@ -17,7 +17,7 @@ Their retries are scheduled in the database; see `application/engine/retry.py`.
 from collections.abc import Callable
 from time import monotonic
 
-from orderwright.application.support.randomness import default_rng
+from orderwright.application.concurrency.randomness import default_rng
 
 
 class Backoff:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.support.greenlets import READABLE, GreenletScheduler, run_blocking, wait_until_ready
+from orderwright.application.concurrency.greenlets import READABLE, GreenletScheduler, run_blocking, wait_until_ready
 from tests.greenlet_future import submit_greenlet
 from tests.waiting import await_that
 

@@ -37,7 +37,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, TypeVar
 
-from orderwright.application.support.greenlets import run_blocking
+from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown
 
 T = TypeVar("T")

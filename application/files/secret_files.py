@@ -8,7 +8,7 @@ replaced, the client uses the last valid value.
 from pathlib import Path
 from typing import Self
 
-from orderwright.application.support.text_files import UnreadableTextError, decode_text
+from orderwright.application.files.text_files import UnreadableTextError, decode_text
 from orderwright.domain.errors import Misconfigured
 
 MAX_SECRET_BYTES = 65_536

@@ -7,7 +7,7 @@ from itertools import repeat
 
 import pytest
 
-from orderwright.application.support.csv_export import csv_chunks
+from orderwright.application.files.csv_export import csv_chunks
 
 
 @pytest.mark.parametrize("text", ["=1+1", "+1", "-A1", "@SUM(A1)", " =1", "\t=1", "a;=1", "a,=1", "a\r=1", 'a;"=1'])

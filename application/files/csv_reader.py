@@ -10,8 +10,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from orderwright.application.support.invisible_characters import strip_invisible
-from orderwright.application.support.text_files import TextLines, UnreadableTextError
+from orderwright.application.files.text_files import TextLines, UnreadableTextError, strip_invisible
 from orderwright.domain.errors import CommandRefused
 
 T = TypeVar("T")

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 from zipfile import ZipFile
 
-from orderwright.application.support.text_files import TextLines, UnreadableTextError
+from orderwright.application.files.text_files import TextLines, UnreadableTextError
 
 SIGNATURES = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")  # the second is .xls or an encrypted workbook
 MAX_UNPACKED_MB = 200

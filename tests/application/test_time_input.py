@@ -8,7 +8,7 @@ import pytest
 from orderwright.application.intake.accept import AlreadyKnown, Intake
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.submission import content_hash
-from orderwright.application.support.time_input import parse_time
+from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from tests.application.intake.fakes import FakeWakeUps, FaultyStore, order
 

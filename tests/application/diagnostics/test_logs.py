@@ -11,7 +11,7 @@ from typing import Any, Literal
 import pytest
 import structlog
 
-from orderwright.application.support import logs
+from orderwright.application.diagnostics import logs
 
 ROOT = Path(__file__).parents[3]
 CARD = "4111111111111111"

@@ -1,1 +1,0 @@
-"""Small utilities without business logic: backoff, deadlines, logging and text files."""

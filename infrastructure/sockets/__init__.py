@@ -1,0 +1,1 @@
+"""Interrupt blocking socket calls, at a deadline or from another thread."""
