@@ -14,11 +14,11 @@ from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.ports.idempotency_keys import IdempotencyKeys
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModelRouter
-from orderwright.application.queries.label_documents import LabelDocuments
+from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.domain.errors import PermissionDenied
 
 if TYPE_CHECKING:
-    from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
+    from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

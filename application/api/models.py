@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Generic, TypeVar
 
-from orderwright.application.queries.returns import ReturnEntry
+from orderwright.application.returns.queries import ReturnEntry
 from orderwright.domain.values import Address, Units
 
 # Give every new field a default, so that a client can read the responses of an older server.

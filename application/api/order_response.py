@@ -9,7 +9,7 @@ from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.queries.returns import return_entry
+from orderwright.application.returns.queries import return_entry
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Person

@@ -6,7 +6,7 @@ support idempotent retries. These operations therefore use GET.
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Id
-from orderwright.application.printing.batch_types import PrintBatch, Selection
+from orderwright.application.shipping.batch_types import PrintBatch, Selection
 
 
 def print_labels(

@@ -5,7 +5,7 @@ from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import Page
 from orderwright.application.api.operation import Id, Number
 from orderwright.application.api.orders import get_order
-from orderwright.application.queries.returns import ReturnEntry, ReturnsQuery
+from orderwright.application.returns.queries import ReturnEntry, ReturnsQuery
 from orderwright.domain.errors import NotFound
 from orderwright.domain.returns import ReturnStatus
 

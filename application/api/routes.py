@@ -8,17 +8,13 @@ from orderwright.application.api.commands import command_function
 from orderwright.application.api.operation import Operation
 from orderwright.application.api.returns import get_return, list_returns
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands import (
-    dismiss_problems,
-    flag_shop_change,
-    lost_and_damaged_parcels,
-    parcels,
-    payments,
-    returns,
-)
+from orderwright.application.commands import dismiss_problems, flag_shop_change, payments
 from orderwright.application.commands import orders as order_commands
 from orderwright.application.commands import stock as stock_commands
 from orderwright.application.commands.command import Command
+from orderwright.application.returns import commands as returns
+from orderwright.application.returns import lost_and_damaged_parcels
+from orderwright.application.shipping import commands as parcels
 
 
 def _command(kind: type[Command], path: str, scope: Scope) -> Operation:

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.outgoing_webhooks import payload_schemas
-from orderwright.application.queries.returns import return_entry
+from orderwright.application.returns.queries import return_entry
 from orderwright.domain import fulfillment, order, payment, returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event

@@ -14,7 +14,7 @@ from orderwright.application.feed.envelope import from_recorded
 from orderwright.application.outgoing_webhooks.event_types import EventType
 from orderwright.application.ports.outgoing_webhooks import Message
 from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
-from orderwright.application.queries.returns import replacement_links
+from orderwright.application.returns.queries import replacement_links
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process.order_view import OrderView

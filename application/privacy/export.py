@@ -11,7 +11,7 @@ from orderwright.application.privacy.customer_orders import OrderReader
 from orderwright.application.privacy.dead_letter_search import MessageMatch, find_messages, parts_of
 from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.application.queries.event_view import display_data
-from orderwright.application.queries.label_documents import LabelDocuments
+from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import LabelStarted
 from orderwright.domain.id_encoding import decode_id

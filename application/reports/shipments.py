@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
-from orderwright.application.queries.returns import replacement_links
 from orderwright.application.reports.period import Period
+from orderwright.application.returns.queries import replacement_links
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced

@@ -15,7 +15,7 @@ from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempot
 from orderwright.infrastructure.postgres.web_users import WebUsers
 
 if TYPE_CHECKING:
-    from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
+    from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
 __all__ = ["ApiTokens", "api_backend", "api_tokens"]
 
@@ -40,7 +40,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         WebUsers(database()).log_data_access(actor, subjects)
 
     def print_batches() -> "PrintBatchBuilder":
-        from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
+        from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
         return PrintBatchBuilder(runtime.queries.pick_list, storage.label_documents(), log_data_access)
 

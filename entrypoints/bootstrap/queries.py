@@ -20,15 +20,15 @@ if TYPE_CHECKING:
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
     from orderwright.application.queries.jobs import JobQuery
-    from orderwright.application.queries.label_documents import LabelDocuments
     from orderwright.application.queries.order_detail import OrderDetailQuery
     from orderwright.application.queries.order_list import OrderListQuery
-    from orderwright.application.queries.pick_list import PickListQuery
     from orderwright.application.queries.pipeline_overview import PipelineQuery
     from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.queries.reconciliation import ReconciliationQuery
-    from orderwright.application.queries.returns import ReturnsQuery
     from orderwright.application.queries.stock import StockQuery
+    from orderwright.application.returns.queries import ReturnsQuery
+    from orderwright.application.shipping.label_documents import LabelDocuments
+    from orderwright.application.shipping.pick_list import PickListQuery
 
 STALL_TTL_S = 10.0
 
@@ -93,7 +93,7 @@ class Queries:
 
     @cached_property
     def pick_list(self) -> "PickListQuery":
-        from orderwright.application.queries.pick_list import PickListQuery
+        from orderwright.application.shipping.pick_list import PickListQuery
 
         return PickListQuery(
             store=self._storage.store(),
@@ -103,7 +103,7 @@ class Queries:
 
     @cached_property
     def returns(self) -> "ReturnsQuery":
-        from orderwright.application.queries.returns import ReturnsQuery
+        from orderwright.application.returns.queries import ReturnsQuery
 
         return ReturnsQuery(store=self._storage.store(), models=self._storage.read_models().on_primary())
 

@@ -31,7 +31,7 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 if TYPE_CHECKING:
     from orderwright.application.intake.outbox_interface import Outbox
     from orderwright.application.ports.shipping_labels import LabelFiles
-    from orderwright.application.queries.label_documents import LabelDocuments
+    from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
     from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -147,7 +147,7 @@ class Storage:
 
     def label_documents(self) -> "LabelDocuments":
         """Return the query for printable labels."""
-        from orderwright.application.queries.label_documents import LabelDocuments
+        from orderwright.application.shipping.label_documents import LabelDocuments
 
         return LabelDocuments(self.store(), self.label_files(), self.key_store())
 

@@ -283,7 +283,7 @@ def parcel(
 
     This does not compensate the customer. For that, run `parcels reship` or `parcels refund`.
     """
-    from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
+    from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 
     request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome))
     return execute(cli, request, key=key, dry_run=dry_run)

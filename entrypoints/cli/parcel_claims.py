@@ -51,7 +51,7 @@ def reship(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Send the goods of a lost, damaged or returned parcel again, as a free replacement order."""
-    from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
+    from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 
     request = ResolveParcel(
         checked_id(order_id),
@@ -86,7 +86,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Refund the goods of a lost, damaged or returned parcel."""
-    from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
+    from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 
     build = partial(
         ResolveParcel,
@@ -116,7 +116,7 @@ def close(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Resolve a lost, damaged or returned parcel without a refund or a reshipment."""
-    from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
+    from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 
     request = ResolveParcel(
         checked_id(order_id),

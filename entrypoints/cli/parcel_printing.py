@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.parcels import app
 
 if TYPE_CHECKING:
-    from orderwright.application.printing.batch_types import PrintBatch
+    from orderwright.application.shipping.batch_types import PrintBatch
 
 Orders = Annotated[
     list[str] | None,
@@ -51,7 +51,7 @@ def slips(
 
 def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str) -> None:
     """Write a printable file. A new file is readable only by its owner, because it contains addresses."""
-    from orderwright.application.printing.batch_types import FILE_SUFFIXES
+    from orderwright.application.shipping.batch_types import FILE_SUFFIXES
     from orderwright.domain.errors import CommandRefused
 
     suffix = FILE_SUFFIXES[media_type]
@@ -70,7 +70,7 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
 
 
 def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse: str | None) -> "PrintBatch":
-    from orderwright.application.printing.batch_types import Selection
+    from orderwright.application.shipping.batch_types import Selection
     from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
 
     if len(orders) == 1 and parcels and all(number.isdecimal() for number in parcels):

@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute, parse_lines, report
 
 if TYPE_CHECKING:
-    from orderwright.application.queries.pick_list import PickListEntry
+    from orderwright.application.shipping.pick_list import PickListEntry
     from orderwright.domain.values import Address
 
 app = group("parcels", "List parcels to pick, print labels and packing slips, and report shipments.")
@@ -86,7 +86,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Report a parcel as shipped. Workers then charge and notify the customer, and track the parcel."""
-    from orderwright.application.commands.parcels import ShipParcel
+    from orderwright.application.shipping.commands import ShipParcel
 
     request = ShipParcel(
         checked_id(order_id), parcel=parcel, tracking=tracking, carrier=carrier, lines=parse_lines(line)
@@ -97,7 +97,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
 @command(app, "ready")
 def mark_ready(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = "", dry_run: DryRun = False) -> int:
     """Report that a store pickup parcel is ready. A worker then emails the customer."""
-    from orderwright.application.commands.parcels import MarkReadyForPickup
+    from orderwright.application.shipping.commands import MarkReadyForPickup
 
     return execute(cli, MarkReadyForPickup(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
 
@@ -105,7 +105,7 @@ def mark_ready(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key =
 @command(app, "collected")
 def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = "", dry_run: DryRun = False) -> int:
     """Report that the customer collected a store pickup parcel. A worker then captures its payment."""
-    from orderwright.application.commands.parcels import MarkCollected
+    from orderwright.application.shipping.commands import MarkCollected
 
     return execute(cli, MarkCollected(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
 
@@ -132,7 +132,7 @@ def set_details(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Enter a parcel's weight, size or customs data. The command also releases a hold caused by the missing data."""
-    from orderwright.application.commands.parcels import SetParcelDetails
+    from orderwright.application.shipping.commands import SetParcelDetails
     from orderwright.domain.shipping import CustomsEntry
 
     entries = []
@@ -171,7 +171,7 @@ def short(  # noqa: PLR0913 - one parameter per option
 
     This also writes off all unallocated stock of the missing SKUs at the parcel's warehouse.
     """
-    from orderwright.application.commands.parcels import ReportShortPick
+    from orderwright.application.shipping.commands import ReportShortPick
 
     request = ReportShortPick(checked_id(order_id), parcel=parcel, lines=parse_lines(line) or (), additional=additional)
     with cli.runtime() as runtime:

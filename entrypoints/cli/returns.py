@@ -21,7 +21,7 @@ from orderwright.entrypoints.cli.parcel_printing import write_document
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
 
 if TYPE_CHECKING:
-    from orderwright.application.queries.returns import ReturnEntry
+    from orderwright.application.returns.queries import ReturnEntry
 
 app = group("returns", "Manage customer returns, and refund or exchange the returned goods.")
 
@@ -85,7 +85,7 @@ def create(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Create an approved return for shipped units of an open or closed order."""
-    from orderwright.application.commands.returns import CreateReturn
+    from orderwright.application.returns.commands import CreateReturn
 
     if bool(line) == everything:
         raise Usage("specify what the customer returns: either --line LINE:QUANTITY or --all")
@@ -107,7 +107,7 @@ def approve(
     cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Approve a requested return."""
-    from orderwright.application.commands.returns import ApproveReturn
+    from orderwright.application.returns.commands import ApproveReturn
 
     request = ApproveReturn(checked_id(order_id), number=number, note=parse_note(note))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -118,7 +118,7 @@ def reject(
     cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Reject a requested return."""
-    from orderwright.application.commands.returns import RejectReturn
+    from orderwright.application.returns.commands import RejectReturn
 
     request = RejectReturn(checked_id(order_id), number=number, note=parse_note(note))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -129,7 +129,7 @@ def cancel(
     cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Cancel a return for which no goods have arrived."""
-    from orderwright.application.commands.returns import CancelReturn
+    from orderwright.application.returns.commands import CancelReturn
 
     request = CancelReturn(checked_id(order_id), number=number, note=parse_note(note))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -138,7 +138,7 @@ def cancel(
 @command(app, "buy-label")
 def buy_label(cli: Cli, *, order_id: OrderId, number: Number, key: Key = "", dry_run: DryRun = False) -> int:
     """Have a worker buy a prepaid label for an existing return."""
-    from orderwright.application.commands.returns import RequestReturnLabel
+    from orderwright.application.returns.commands import RequestReturnLabel
 
     return execute(cli, RequestReturnLabel(checked_id(order_id), number=number), key=key, dry_run=dry_run)
 
@@ -202,7 +202,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Record that returned goods have arrived. With --refund, --exchange or --no-refund, also complete the return."""
-    from orderwright.application.commands.returns import ReceiveReturn
+    from orderwright.application.returns.commands import ReceiveReturn
 
     if restock == write_off:
         raise Usage(
@@ -247,7 +247,7 @@ def settle(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Complete a return by refunding or exchanging the units that have arrived."""
-    from orderwright.application.commands.returns import SettleReturn
+    from orderwright.application.returns.commands import SettleReturn
 
     build = partial(
         SettleReturn,
@@ -282,7 +282,7 @@ def resolve_cancelled(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Compensate the customer for the cancelled units of a replacement order."""
-    from orderwright.application.commands.lost_and_damaged_parcels import ResolveCancelledReplacement
+    from orderwright.application.returns.lost_and_damaged_parcels import ResolveCancelledReplacement
 
     build = partial(
         ResolveCancelledReplacement,

@@ -19,8 +19,8 @@ from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-from orderwright.application.printing.batch_types import PrintBatch
-from orderwright.application.queries.returns import ReturnEntry
+from orderwright.application.returns.queries import ReturnEntry
+from orderwright.application.shipping.batch_types import PrintBatch
 from orderwright.application.submission import Refusal
 from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
 from orderwright.domain.event import Event

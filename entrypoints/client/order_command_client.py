@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.commands.validation import Lines, one_of
+from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import orjson
 
-from orderwright.application.commands.parcels import MarkCollected
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
+from orderwright.application.shipping.commands import MarkCollected
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, processes

@@ -4,12 +4,12 @@ from collections.abc import Iterable
 from datetime import timedelta
 
 from orderwright.application.commands.command import OrderCommand
-from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
-from orderwright.application.commands.returns import CreateReturn, ReceiveReturn
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.application.returns.commands import CreateReturn, ReceiveReturn
+from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason

@@ -3,17 +3,7 @@
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.flag_shop_change import FlagShopChange
-from orderwright.application.commands.lost_and_damaged_parcels import ResolveCancelledReplacement, ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.commands.parcels import (
-    DeliveryOutcome,
-    MarkCollected,
-    MarkReadyForPickup,
-    RecordDelivery,
-    ReportShortPick,
-    SetParcelDetails,
-    ShipParcel,
-)
 from orderwright.application.commands.payments import (
     ChangePaymentToken,
     Collection,
@@ -23,7 +13,8 @@ from orderwright.application.commands.payments import (
     WithdrawRefund,
 )
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
-from orderwright.application.commands.returns import (
+from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.returns.commands import (
     ApproveReturn,
     CancelReturn,
     CreateReturn,
@@ -32,7 +23,16 @@ from orderwright.application.commands.returns import (
     RequestReturnLabel,
     SettleReturn,
 )
-from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.returns.lost_and_damaged_parcels import ResolveCancelledReplacement, ResolveParcel
+from orderwright.application.shipping.commands import (
+    DeliveryOutcome,
+    MarkCollected,
+    MarkReadyForPickup,
+    RecordDelivery,
+    ReportShortPick,
+    SetParcelDetails,
+    ShipParcel,
+)
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import ShopChange

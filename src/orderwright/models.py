@@ -11,8 +11,8 @@ from orderwright.application.api.models import (
     Stock,
     StockLevel,
 )
-from orderwright.application.printing.batch_types import PrintBatch, SkippedParcel
-from orderwright.application.queries.returns import ReturnEntry, ReturnLine
+from orderwright.application.returns.queries import ReturnEntry, ReturnLine
+from orderwright.application.shipping.batch_types import PrintBatch, SkippedParcel
 
 __all__ = [
     "Customer",

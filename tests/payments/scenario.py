@@ -14,9 +14,9 @@ from urllib.error import HTTPError
 from msgspec import structs
 
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.parcels import ShipParcel
 from orderwright.application.commands.payments import ChangePaymentToken, CollectPayment, RefundOrder
 from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, Policy, extend, order_problems
 from orderwright.domain.values import OrderLine

@@ -5,8 +5,8 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.ttl_cache import TtlCache
-from orderwright.application.printing.label_and_slip_batches import PrintBatchBuilder
 from orderwright.application.queries.pipeline_overview import SHORT_TTL_S
+from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 from orderwright.domain.process.order_problems import Kind
 from orderwright.entrypoints.bootstrap.web_users import WebUsers, web_users
 

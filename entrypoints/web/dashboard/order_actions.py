@@ -10,9 +10,9 @@ from werkzeug import Request
 
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 from orderwright.application.commands.payments import Collection, CollectPayment, RefundOrder
 from orderwright.application.commands.result import Effect, EffectChanged
+from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 from orderwright.application.submission import parse_amount, parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason, HoldReason

@@ -7,11 +7,11 @@ from collections import Counter
 from functools import partial
 from typing import Any
 
-from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.order_detail import OrderDetail
 from orderwright.application.queries.point_in_time import parse_as_of
-from orderwright.application.queries.returns import return_entry
+from orderwright.application.returns.queries import return_entry
+from orderwright.application.shipping.commands import DeliveryOutcome
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason

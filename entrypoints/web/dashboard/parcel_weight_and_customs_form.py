@@ -2,7 +2,7 @@
 
 import re
 
-from orderwright.application.commands.parcels import SetParcelDetails
+from orderwright.application.shipping.commands import SetParcelDetails
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command

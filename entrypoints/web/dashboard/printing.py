@@ -2,8 +2,8 @@
 
 from werkzeug import Response
 
-from orderwright.application.printing.batch_types import FILE_SUFFIXES, Selection
-from orderwright.application.printing.html_documents import CONTENT_SECURITY_POLICY, HTML
+from orderwright.application.shipping.batch_types import FILE_SUFFIXES, Selection
+from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.warehouse import PAGE_SIZE
 

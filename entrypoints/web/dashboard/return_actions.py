@@ -6,9 +6,10 @@ from typing import Any
 
 from werkzeug import Request
 
-from orderwright.application.commands import lost_and_damaged_parcels, returns
-from orderwright.application.commands.return_settlement import SettlingCommand
 from orderwright.application.queries.display_formatting import format_money
+from orderwright.application.returns import commands as returns
+from orderwright.application.returns import lost_and_damaged_parcels
+from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, parse_id, parse_major_units

@@ -3,10 +3,10 @@
 from collections import Counter
 from typing import Any
 
-from orderwright.application.commands.parcels import MarkCollected, MarkReadyForPickup, ReportShortPick, ShipParcel
 from orderwright.application.commands.result import Status
 from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.queries.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
+from orderwright.application.shipping.commands import MarkCollected, MarkReadyForPickup, ReportShortPick, ShipParcel
+from orderwright.application.shipping.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.steps.picking import require_parcel
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command

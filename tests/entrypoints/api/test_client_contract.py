@@ -28,7 +28,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison, VersionConflict
 from orderwright.domain.process import Policy
 from orderwright.events import HoldPlaced
-from tests.application.queries.test_label_documents import buy, labels  # noqa: F401 - a fixture
+from tests.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.corpus import document
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
 from tests.entrypoints.web.dashboard.test_store_pickup import submit as submit_pickup

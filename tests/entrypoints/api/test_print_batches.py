@@ -7,11 +7,11 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import Client, commands
-from orderwright.application.queries.parcel_barcodes import find_parcel
+from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Address
 from orderwright.entrypoints.cli.registry import app
-from tests.application.queries.test_label_documents import buy, labels  # noqa: F401 - a fixture
+from tests.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive
 

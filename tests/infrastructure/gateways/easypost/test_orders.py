@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 from werkzeug.test import Client
 
-from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import (
     CancelOrder,
     ChangeAddress,

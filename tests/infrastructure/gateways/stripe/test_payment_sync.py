@@ -11,9 +11,7 @@ from urllib.error import HTTPError
 import msgspec
 import pytest
 
-from orderwright.application.commands.lost_and_damaged_parcels import ResolveParcel
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.parcels import ShipParcel
 from orderwright.application.commands.payments import (
     ChangePaymentToken,
     CollectPayment,
@@ -22,6 +20,8 @@ from orderwright.application.commands.payments import (
     SyncPayment,
 )
 from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
+from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import zxingcpp
 
 from orderwright.application.files.html_templates import html_environment
-from orderwright.application.queries.pick_list import PickListEntry
+from orderwright.application.shipping.pick_list import PickListEntry
 
 HTML = "text/html"
 

@@ -11,19 +11,19 @@ from typing import NamedTuple
 from orderwright.application.commands.command import check_warehouse
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.printing.batch_types import (
+from orderwright.application.queries.order_detail import order_events
+from orderwright.application.shipping.batch_types import (
     PrintBatch,
     Selection,
     SkippedParcel,
     check_batch_size,
     parse_parcel,
 )
-from orderwright.application.printing.html_documents import HTML, Slip, render_slips
-from orderwright.application.printing.label_file import LabelFile
-from orderwright.application.queries.label_documents import LabelDocuments
-from orderwright.application.queries.order_detail import order_events
-from orderwright.application.queries.parcel_barcodes import barcode_number
-from orderwright.application.queries.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
+from orderwright.application.shipping.html_documents import HTML, Slip, render_slips
+from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.application.shipping.label_file import LabelFile
+from orderwright.application.shipping.parcel_barcodes import barcode_number
+from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.domain.process.order_view import OrderView

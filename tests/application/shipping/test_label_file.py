@@ -8,7 +8,7 @@ import zxingcpp
 from PIL import Image, ImageOps
 from pypdf import PdfReader
 
-from orderwright.application.printing.label_file import LabelFile
+from orderwright.application.shipping.label_file import LabelFile
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.shipping import LabelDocument
 

@@ -4,8 +4,8 @@ from collections import Counter
 from dataclasses import dataclass
 
 from orderwright.application.commands.command import CommandContext, Transition
-from orderwright.application.commands.return_settlement import SettlingCommand
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused

@@ -14,8 +14,8 @@ from orderwright.application.commands.command import (
     with_skus,
 )
 from orderwright.application.commands.result import Effect
-from orderwright.application.commands.return_settlement import SettlingCommand, require_address
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.returns.settlement import SettlingCommand, require_address
 from orderwright.application.submission import parse_note
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused

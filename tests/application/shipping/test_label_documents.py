@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
-from orderwright.application.queries.label_documents import LabelDocuments
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import CancelOrder, CreateReturn, ShipParcel
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.outside import BuyLabel

@@ -12,7 +12,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.order_detail import order_events
-from orderwright.application.queries.parcel_barcodes import find_parcel
+from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView

@@ -9,7 +9,7 @@ from io import BytesIO
 from PIL import Image
 from pypdf import PdfReader, PdfWriter
 
-from orderwright.application.printing.html_documents import HTML, render_svg_labels
+from orderwright.application.shipping.html_documents import HTML, render_svg_labels
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.shipping import LabelDocument
 

@@ -1,1 +1,0 @@
-"""Build printable files of shipping labels and packing slips."""
