@@ -9,6 +9,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
+from uuid import uuid4
 
 from msgspec import structs
 
@@ -21,7 +22,6 @@ from orderwright.application.commands.command import (
     Transition,
 )
 from orderwright.application.commands.event_writer import append, requests_for
-from orderwright.application.commands.idempotency import command_id, find_earlier
 from orderwright.application.commands.result import (
     CommandResult,
     Effect,
@@ -32,8 +32,7 @@ from orderwright.application.commands.result import (
     TooLate,
 )
 from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.commands.stock_additions import Booking, StockAddition, at_other_warehouses
-from orderwright.application.commands.stock_losses import StockLoss
+from orderwright.application.commands.stock_changes import Booking, StockAddition, StockLoss, at_other_warehouses
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
@@ -46,7 +45,7 @@ from orderwright.application.ports.store import AppendRequest, Meta, RecordedEve
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
-from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere, require_placed
@@ -56,6 +55,7 @@ from orderwright.domain.streams import warehouse_and_sku
 MAX_ATTEMPTS = 10
 
 _StockParts = Mapping[str, tuple[StockCommand, Meta]]  # by stream
+MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -281,3 +281,40 @@ def _stock_changes(events: Iterable[tuple[str, Any]]) -> tuple[StockChange, ...]
             warehouse, sku = warehouse_and_sku(stream)
             changes.append(StockChange(warehouse, decode_id(sku), event.quantity))
     return tuple(changes)
+
+
+def command_id(command: OrderCommand | StockCommand, key: str) -> str:
+    """Scope a key to the operation and to the order or stock. Without a key the ID is random."""
+    if isinstance(command, OrderCommand):
+        if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:
+            raise CommandRefused(f"must be at most {MAX_KEY_BYTES} bytes, without NUL characters", field="key")
+        return f"{command.operation}:{encode_id(command.order_id)}:{key or uuid4()}"
+    key = validate_id(command.idempotency_key(key) or str(uuid4()))
+    return f"{command.operation}:{encode_id(key)}:{command.warehouse}:{encode_id(command.sku)}"
+
+
+def find_earlier(command: OrderCommand, key: str, history: Sequence[RecordedEvent]) -> Transition | None:
+    """Return what this operation did under this key, given all events of the order.
+
+    Requests are compared with events because a stored request hash would be derived from personal data and would remain
+    after a GDPR erasure. Comparing events also works for keys that earlier releases stored.
+
+    The caller's key is stored in the metadata of the events that a command produces. The handler compares those events
+    with a new request that has the same key.
+    """
+    if not key:
+        return None
+    order_id, current = encode_id(command.order_id), command_id(command, key)
+    # Earlier releases stored unscoped keys, from the CLI, from files and from the dashboard. They set no `audit`.
+    legacy = {key, f"{key}:{order_id}", f"web:{key}"}
+
+    def used_key(meta: Meta) -> bool:
+        return meta.command_id == current or (not meta.audit and meta.command_id in legacy)
+
+    found = next((row for row in history if isinstance(row.event, command.records) and used_key(row.meta)), None)
+    if found is None:
+        return None
+    rows = [row for row in history if row.meta.command_id == found.meta.command_id]
+    start = min(row.position for row in rows)
+    before = view_of(order_id, [row for row in history if row.position < start])
+    return Transition.of(before, tuple((row.stream, (row.event,)) for row in rows))

@@ -10,19 +10,22 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Protocol, cast
+from queue import Empty, Full, Queue
+from typing import Generic, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.input_files import number_lines
-from orderwright.application.intake.prefetch import Prefetcher
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.domain.errors import IntakeClosed, StoreUnavailable
 
 _TOO_LONG = (FieldError(field="order", reason=f"is longer than {MAX_BYTES} bytes"),)
+T = TypeVar("T")
+
+POLL_INTERVAL_S = 0.2
 
 
 class Acceptor(Protocol):
@@ -210,3 +213,60 @@ def _parse_line(parsed: _Parsed, number: int, raw: bytes) -> None:
         parsed.orders.append((number, parse_order(raw)))
     except Refusal as refusal:
         parsed.refused.append(RejectedLine(line=number, order_id=refusal.order_id, errors=refusal.errors))
+
+
+class _End:
+    """End-of-input marker, with the producer's exception if it failed."""
+
+    def __init__(self, error: BaseException | None) -> None:
+        self.error = error
+
+
+class Prefetcher(Generic[T]):
+    """Iterate over items produced in another thread. Yields None while waiting, so the caller can check for a stop.
+
+    The thread is a daemon because it may block indefinitely on a read from a pipe or terminal.
+    """
+
+    def __init__(self, items: Iterable[T], *, depth: int = 2) -> None:
+        self._items = items
+        self._queue: Queue[T | _End] = Queue(maxsize=depth)
+        self._closed = threading.Event()
+        self._thread = threading.Thread(target=self._produce, name="prefetch", daemon=True)
+
+    def __iter__(self) -> Iterator[T | None]:
+        self._thread.start()
+        while True:
+            try:
+                item = self._queue.get(timeout=POLL_INTERVAL_S)
+            except Empty:
+                yield None
+                continue
+            if isinstance(item, _End):
+                if item.error is not None:
+                    raise item.error
+                return
+            yield item
+
+    def close(self) -> None:
+        """Stop the thread after its current item."""
+        self._closed.set()
+
+    def _produce(self) -> None:
+        error: BaseException | None = None
+        try:
+            for item in self._items:
+                if not self._put(item):
+                    return
+        except BaseException as raised:  # noqa: BLE001 - re-raised in the consuming thread
+            error = raised
+        self._put(_End(error))
+
+    def _put(self, item: T | _End) -> bool:
+        while not self._closed.is_set():
+            try:
+                self._queue.put(item, timeout=POLL_INTERVAL_S)
+            except Full:
+                continue
+            return True
+        return False

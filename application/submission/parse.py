@@ -5,8 +5,9 @@ irregularities, such as a byte order mark, and validates again. Finally, the par
 duplicate key, an incorrect total or a payment card number. A limit on the document size bounds the parsing time.
 """
 
+import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from numbers import Number
 from typing import Any
 from unicodedata import normalize
@@ -16,7 +17,6 @@ from pydantic import ValidationError
 
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.submission.card_detection import find_card
-from orderwright.application.submission.duplicate_json_keys import has_duplicate_keys
 from orderwright.application.submission.normalization import as_utf8, normalize_order
 from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
 from orderwright.application.submission.totals import amount_errors
@@ -142,3 +142,36 @@ def _displayable_id(order_id: object) -> str | None:
     if not isinstance(text, str) or not text.strip() or not text.isprintable() or len(text) > MAX_DISPLAYED_ID:
         return None
     return normalize("NFC", text)
+
+
+def has_duplicate_keys(raw: bytes, order: OrderSubmission) -> bool:
+    """Return whether `raw` repeats a key. `order` was parsed from it, so its size and depth are already bounded.
+
+    Each key needs one colon, so a document with no more colons than parsed fields has no duplicates. Extra colons may
+    be inside strings, so in that case the document is parsed again with its key-value pairs preserved.
+
+    The pipeline rejects such an order, because JSON parsers disagree on which of the values to use.
+    """
+    return raw.count(b":") > _field_count(order) and _has_duplicates(raw)
+
+
+def _field_count(order: OrderSubmission) -> int:
+    parts = [order, *order.lines, *order.fees, *order.settled, order.ship_to, order.bill_to, order.payment]
+    return len(order.fields) + sum([len(part.model_fields_set) for part in parts if part])
+
+
+class _DuplicateKeyError(Exception):
+    """Aborts parsing at the first duplicate."""
+
+
+def _require_unique(pairs: Sequence[tuple[str, Any]]) -> None:
+    if len({key for key, _ in pairs}) < len(pairs):
+        raise _DuplicateKeyError
+
+
+def _has_duplicates(raw: bytes) -> bool:
+    try:
+        json.loads(raw, object_pairs_hook=_require_unique)
+    except (_DuplicateKeyError, RecursionError):  # only a value shadowed by a duplicate key can be nested this deeply
+        return True
+    return False

@@ -97,7 +97,7 @@ def payment_validator(settings: Settings) -> Callable[[Money, str], object]:
     """Return a validator for an order's amount and payment token. Only Stripe has known limits."""
     if settings.payment_service != "stripe":
         return lambda _amount, _token: None
-    from orderwright.infrastructure.gateways.stripe.amount_limits import validate_payable
+    from orderwright.infrastructure.gateways.stripe.amounts import validate_payable
 
     return validate_payable
 

@@ -13,7 +13,7 @@ from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
 from orderwright.entrypoints.bootstrap.queue_names import INTAKE_QUEUE, QUEUES
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
+from orderwright.infrastructure.messaging.wakeups import decode_wakeups
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager

@@ -150,7 +150,7 @@ def check_business_rules(settings: Settings) -> None:
 def _amount_steps(settings: Settings) -> tuple[tuple[str, int], ...]:
     if settings.payment_service != "stripe":
         return ()
-    from orderwright.infrastructure.gateways.stripe.amount_conversion import amount_increment
+    from orderwright.infrastructure.gateways.stripe.amounts import amount_increment
 
     return tuple((currency, step) for currency in EXPONENTS if (step := amount_increment(currency)) > 1)
 

@@ -23,8 +23,7 @@ from orderwright.entrypoints.process_tuning import raise_open_file_limit, tune_g
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
-from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
-from orderwright.infrastructure.messaging.wakeups import queue_of
+from orderwright.infrastructure.messaging.wakeups import decode_wakeups, queue_of
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues

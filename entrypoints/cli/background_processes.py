@@ -3,16 +3,19 @@
 The first SIGTERM or SIGINT starts a graceful shutdown. A second signal stops the process immediately.
 """
 
+import os
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Annotated, Protocol
 
 import typer
 
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, setting
-from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage, error_message, is_thread_limit_error
 from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
-from orderwright.entrypoints.cli.thread_errors import exit_on_thread_error
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -159,3 +162,29 @@ def _parse_steps(text: str) -> "list[Step]":
         if name not in steps:
             raise Usage(f"unknown step {name!r}; choose from {', '.join(steps)}")
     return [steps[name] for name in names] or list(Step)
+
+
+@contextmanager
+def exit_on_thread_error() -> Iterator[None]:
+    """Exit immediately if any thread raises an unhandled exception while the block runs.
+
+    The process deliberately skips cleanup, because the normal crash recovery resumes any unfinished work. The nonzero
+    exit code tells a supervisor such as systemd that the process failed.
+    """
+    previous_hook, threading.excepthook = threading.excepthook, _log_and_exit
+    try:
+        yield
+    finally:
+        threading.excepthook = previous_hook
+
+
+def _log_and_exit(failure: threading.ExceptHookArgs) -> None:
+    name = failure.thread.name if failure.thread else "?"
+    try:
+        import structlog  # late, so that `--help` starts fast
+
+        error = failure.exc_value
+        fields = {"reason": error_message(error)} if error and is_thread_limit_error(error) else {"exc_info": error}
+        structlog.get_logger().critical("unhandled exception in a thread; exiting", thread=name, **fields)
+    finally:
+        os._exit(FAILED)

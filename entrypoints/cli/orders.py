@@ -1,5 +1,6 @@
 """`orderwright orders list|show|timeline`: the read-only commands that inspect orders."""
 
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict
 from datetime import UTC
 from typing import TYPE_CHECKING, Annotated, Any
@@ -10,6 +11,7 @@ from msgspec import structs
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
+from orderwright.domain.values import NO_ADDRESS
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -17,7 +19,6 @@ from orderwright.entrypoints.cli.id_arguments import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.needs_attention import item_row, print_items
 from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.order_field_formatting import format_details
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
@@ -29,6 +30,11 @@ app = group("orders", "Inspect, hold, change and cancel orders.")
 
 LIST_COLUMNS = ["order_id", "stage", "payment", "fulfillment", "stuck", "total", "parcels", "placed_at"]
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
+_ADDRESS_FIELDS = ("company", "name", "street", "street2", "postal_code", "city", "region", "country")
+_PERSONAL_FIELDS = ("email", "phone", "ship_to", "bill_to", "note", "gift_message", "fields")
+_ORDER_FIELDS = ("service", "not_before", "ordered_at", "channel", "language", "tags", "fees", "settled")
+
+MoneyFormatter = Callable[[int], str]
 
 
 @command(app, "list", data=True)
@@ -199,3 +205,31 @@ def timeline(cli: Cli, order_id: OrderId) -> None:
     with cli.runtime() as runtime:
         events = _load_order(runtime, parse_id(order_id, "ORDER"))["events"]
     cli.rows(events, ["position", "at", "stream", "version", "type", "summary", "actor"])
+
+
+def format_details(placed: Mapping[str, Any], format_amount: MoneyFormatter) -> dict[str, Any]:
+    """Return the non-empty fields by name. `placed` is the decrypted data of the `OrderPlaced` event."""
+    person = placed["person"]
+    fields = {"person": person} if isinstance(person, str) else {name: person.get(name) for name in _PERSONAL_FIELDS}
+    fields |= {name: placed.get(name) for name in _ORDER_FIELDS}
+    return {name: _format_value(value, format_amount) for name, value in fields.items() if value}
+
+
+def _format_value(value: Any, format_amount: MoneyFormatter) -> Any:  # noqa: ANN401 - whatever JSON holds
+    if isinstance(value, Mapping):
+        if value.get("country") == NO_ADDRESS.country:
+            return "no address"
+        return ", ".join(str(value[name]) for name in _ADDRESS_FIELDS if value.get(name))
+    return ", ".join(_format_items(value, format_amount)) if isinstance(value, list) else value
+
+
+def _format_items(values: list[Any], format_amount: MoneyFormatter) -> Iterator[str]:
+    """Format list items: fees, external payments, custom fields or tags."""
+    for value in values:
+        match value:
+            case {"amount": amount, **rest}:
+                yield f"{rest.get('name') or rest.get('by')} {format_amount(amount)}"
+            case [name, text]:
+                yield f"{name}: {text}"
+            case _:
+                yield str(value)

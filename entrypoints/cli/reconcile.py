@@ -155,7 +155,7 @@ def _suggest_sync(differences: "Iterator[Difference]", summary_lines: list[str])
 
 
 def _read_stock_count(cli: Cli, path: Path) -> "Mapping[str, int]":
-    from orderwright.application.reconcile.stock_count import read_count
+    from orderwright.application.reconcile.stock import read_count
 
     count = read_count(path)
     for remark in count.warnings:

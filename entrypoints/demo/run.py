@@ -1,5 +1,6 @@
 """Run the demo: start the processes, submit the orders and build the summary."""
 
+import json
 import os
 import threading
 import time
@@ -9,6 +10,8 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
+from urllib.error import URLError
+from urllib.request import urlopen
 
 import orjson
 
@@ -18,7 +21,6 @@ from orderwright.entrypoints.bootstrap import Runtime, processes, settings_of
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
-from orderwright.entrypoints.demo.simulator_ledger import ledger_summary
 from orderwright.entrypoints.demo.stripe_checkout import Checkout
 from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
 
@@ -26,6 +28,7 @@ POLL_INTERVAL_S = 0.25
 START_TIMEOUT_S = 60.0
 SECOND_DELIVERY_AFTER_S = 4.0
 FINAL_STAGES = ("cancelled", "closed")
+TIMEOUT_S = 10.0
 
 
 class StopSignal(Protocol):
@@ -218,3 +221,13 @@ def _environment(directory: Path) -> dict[str, str]:
     excluded = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
     inherited: Mapping[str, Any] = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
     return {**inherited, "ORDERWRIGHT_CONFIG": str((directory / "orderwright.toml").resolve())}
+
+
+def ledger_summary(url: str) -> dict[str, Any]:
+    """Return the totals and counts of all operations that the simulator performed."""
+    try:
+        with urlopen(f"{url}/ledger/summary", timeout=TIMEOUT_S) as response:  # noqa: S310 - our own http:// address
+            summary: dict[str, Any] = json.load(response)
+            return summary
+    except (URLError, OSError) as error:
+        raise Unavailable(f"cannot reach the simulator: {error}") from None

@@ -3,7 +3,9 @@
 The `--serve` option selects which of these four parts the process loads and serves.
 """
 
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from threading import Event, Thread
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
@@ -11,9 +13,9 @@ from werkzeug.wrappers import Response
 
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.trace_context import use_traceparent
+from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
-from orderwright.entrypoints.web.database_check import DatabaseCheck
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Address, Health, Server
@@ -21,9 +23,57 @@ from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Ad
 if TYPE_CHECKING:
     from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
+INTERVAL_S = 0.5
+TIMEOUT_S = 3.0
+
+
+class DatabaseCheck:
+    """Calls `ping` with a timeout, on its own thread.
+
+    `ping` must use the same connection pool as the requests, so that an exhausted pool counts as an outage.
+
+    The check runs in the background, so that requests and probes do not wait for the database.
+    """
+
+    def __init__(self, ping: Callable[[float], None]) -> None:
+        self._ping = ping
+        self._has_passed = False
+        self._down_at = float("inf")
+        self._has_run = Event()
+        self._stopping = Event()
+        self._thread = Thread(target=self._run, name="database-check", daemon=True)
+
+    def start(self) -> None:
+        """Start the thread and wait for its first result."""
+        self._thread.start()
+        self._has_run.wait(TIMEOUT_S)
+
+    def stop(self) -> None:
+        self._stopping.set()
+        self._thread.join(INTERVAL_S)
+
+    def is_ready(self) -> bool:
+        """Return whether the last check passed and the current one is not overdue."""
+        return self._has_passed and not self.is_down()
+
+    def is_down(self) -> bool:
+        """Return whether the database has not responded for `TIMEOUT_S`. One broken connection is not an outage."""
+        return time.monotonic() > self._down_at
+
+    def _run(self) -> None:
+        while not self._stopping.is_set():
+            self._down_at = min(self._down_at, time.monotonic() + TIMEOUT_S)
+            try:
+                self._ping(TIMEOUT_S)
+                self._has_passed, self._down_at = True, float("inf")
+            except Transient:
+                self._has_passed = False
+            except Misconfigured:  # the database responded, and the dashboard's error page says what to correct
+                self._has_passed, self._down_at = False, float("inf")
+            self._has_run.set()
+            self._stopping.wait(INTERVAL_S)
 
 
 class BackgroundTask(Protocol):

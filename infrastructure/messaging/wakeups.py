@@ -1,12 +1,26 @@
-"""Publish wake-up messages to the message broker.
+"""Encode, validate and publish wake-up messages.
 
 A wake-up message tells workers to check specific orders for jobs that are ready to run.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Annotated
 
-from orderwright.application.ports.messaging import Outbound, Publisher
-from orderwright.infrastructure.messaging.wakeup_codec import encode_wakeups, split_into_batches
+from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
+
+from orderwright.application.ports.messaging import Outbound, Publisher, WakeUpBatch
+from orderwright.domain import id_encoding
+from orderwright.domain.errors import UndecodableMessage
+
+MAX_ORDERS = 1_000
+MAX_BYTES = 262_144
+DEFAULT_ORDERS = 200
+
+OrderId = Annotated[
+    str, StringConstraints(pattern=r"^[A-Za-z0-9%][A-Za-z0-9%._-]*\z", max_length=id_encoding.MAX_ENCODED_ID_LENGTH)
+]
+StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z_]{0,31}\z")]
 
 
 def queue_of(step: str) -> str:
@@ -36,3 +50,45 @@ class WakeUps:
     def backlog(self, step: str) -> int | None:
         """Return the number of wake-up messages queued for a step, or None if its queue is missing."""
         return self._publisher.depth(queue_of(step))
+
+
+class _Payload(BaseModel):
+    """The message format: `{"v":1,"step":"risk","orders":["A-1"]}`."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, hide_input_in_errors=True)
+
+    v: Annotated[int, Field(ge=1, le=1)]  # Literal[1] would also accept true and 1.0
+    step: StepName
+    orders: Annotated[tuple[OrderId, ...], Field(min_length=1, max_length=MAX_ORDERS)]
+
+
+def encode_wakeups(batch: WakeUpBatch) -> bytes:
+    return _Payload(v=1, step=batch.step, orders=batch.orders).model_dump_json().encode()
+
+
+def decode_wakeups(body: bytes) -> WakeUpBatch:
+    """Parse a wake-up batch. Raises `UndecodableMessage`, never quoting the body."""
+    if len(body) > MAX_BYTES:
+        raise UndecodableMessage(
+            f"the message that notifies workers of ready jobs has {len(body)} bytes, more than {MAX_BYTES}"
+        )
+    try:
+        payload = _Payload.model_validate_json(body)
+    except ValidationError as invalid:
+        raise UndecodableMessage(
+            f"the message that notifies workers of ready jobs is invalid: {_first_error(invalid)}"
+        ) from None
+    return WakeUpBatch(step=payload.step, orders=payload.orders)
+
+
+def _first_error(invalid: ValidationError) -> str:
+    error = invalid.errors(include_input=False, include_url=False, include_context=False)[0]
+    location = ".".join(ascii(part)[:40] for part in error["loc"]) or "document"
+    return f"{location}: {error['type']}"
+
+
+def split_into_batches(step: str, orders: Iterable[str], *, size: int = DEFAULT_ORDERS) -> Iterator[WakeUpBatch]:
+    """Split the orders of one step into batches of at most `size`."""
+    rest = iter(orders)
+    while chunk := tuple(islice(rest, size)):
+        yield WakeUpBatch(step=step, orders=chunk)

@@ -10,16 +10,16 @@ payment gateway.
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from heapq import heappop, heappush
 
 import orjson
 import structlog
 
 from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
-from orderwright.infrastructure.simulator.capacity import CapacityTracker
 from orderwright.infrastructure.simulator.idempotency import IdempotencyRecord, IdempotencyStore
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
-from orderwright.infrastructure.simulator.settings import FAULTS_BEFORE_EXECUTION, Behavior, Fault, Operation
+from orderwright.infrastructure.simulator.settings import FAULTS_BEFORE_EXECUTION, Behavior, Capacity, Fault, Operation
 
 log = structlog.get_logger(__name__)
 
@@ -167,3 +167,25 @@ def _json(body: Mapping[str, object]) -> str:
 def _with_wrong_amount(text: str) -> str:
     body = orjson.loads(text)
     return _json({**body, "amount": body["amount"] + 1} if "amount" in body else body)
+
+
+class CapacityTracker:
+    """One service's requests in progress, and a token bucket that holds one second of requests."""
+
+    def __init__(self) -> None:
+        self._end_times: list[float] = []
+        self._bucket_full_at = float("-inf")
+
+    def admit(self, capacity: Capacity, now: float, duration_s: float) -> bool:
+        """Count a request and return True, or return False if it would exceed a limit."""
+        while self._end_times and self._end_times[0] <= now:
+            heappop(self._end_times)
+        if capacity.concurrent is not None and len(self._end_times) >= capacity.concurrent:
+            return False
+        if capacity.per_s is not None:
+            full_at = max(now, self._bucket_full_at) + 1 / capacity.per_s
+            if full_at > now + 1:
+                return False
+            self._bucket_full_at = full_at
+        heappush(self._end_times, now + duration_s)
+        return True

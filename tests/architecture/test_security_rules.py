@@ -9,7 +9,7 @@ import pytest
 from orderwright.application.files import json_stream_splitter, secret_files, text_files
 from orderwright.application.submission import parse, schema, validation_errors
 from orderwright.infrastructure.gateways import connection, response_classification
-from orderwright.infrastructure.messaging import wakeup_codec
+from orderwright.infrastructure.messaging import wakeups
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.e2e.program import Program
 
@@ -42,7 +42,7 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
         ("Order document", [parse.MAX_BYTES, parse.MAX_VALUES, schema.MAX_LINES]),
         ("Line quantity", [schema.MAX_QUANTITY]),
         ("Validation errors", [validation_errors.MAX_ERRORS]),
-        ("Wake-up message", [wakeup_codec.MAX_BYTES, wakeup_codec.MAX_ORDERS]),
+        ("Wake-up message", [wakeups.MAX_BYTES, wakeups.MAX_ORDERS]),
         ("Broker message", [BrokerSettings(url="memory://").body_limit]),
         ("Gateway response", [connection.MAX_HEADER_BYTES, connection.MAX_BODY_BYTES]),
         ("Gateway `Retry-After`", [int(response_classification.MAX_RETRY_AFTER_S)]),

@@ -14,7 +14,7 @@ from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
-from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
+from orderwright.infrastructure.messaging.wakeups import decode_wakeups
 from tests.contracts.inbox import TIMEOUT_S, Inbox, consuming, fail_on_rejection, receiving, resident_bytes, send_raw
 from tests.contracts.sample_messages import JSON, MALFORMED_WAKEUPS, UNREADABLE_MESSAGES, VALID_PROPERTIES
 from tests.waiting import await_that

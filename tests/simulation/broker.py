@@ -10,7 +10,7 @@ from typing import Protocol
 
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
+from orderwright.infrastructure.messaging.wakeups import decode_wakeups
 from tests.simulation.scheduler import Scheduler
 from tests.simulation.trace import Trace
 

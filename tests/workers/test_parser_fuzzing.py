@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.reconcile.stock_count import read_count
+from orderwright.application.reconcile.stock import read_count
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.stock_and_cancellation_csv import StockTable, read_cancellations
 from orderwright.domain.errors import CommandRefused, Misconfigured

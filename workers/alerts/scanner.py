@@ -1,16 +1,37 @@
 """Run the `orderwright doctor` health checks and a disk space check to find problems that need an alert."""
 
-from collections.abc import Callable, Mapping
+import shutil
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from orderwright.application.doctor import Checks, examine
+from orderwright.application.diagnostics.logs import printable
+from orderwright.application.doctor import Checks, Finding, examine
+from orderwright.application.queries import attention_health_findings
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.workers.alerts.disk_usage import check_disks
-from orderwright.workers.alerts.rules import all_checks_ran, select_alerts
 from orderwright.workers.alerts.throttling import Alert
+
+MIN_FREE_FRACTION = 0.1
+SUFFICIENT_FREE_BYTES = 10 * 1024**3
+"""This much free space never raises an alert, however large the disk is."""
+ALERTING_WARNINGS = frozenset(
+    {
+        *(check.check_id for check in attention_health_findings.CHECKS_BY_KIND.values()),
+        "dead messages",
+        "late parcels",
+        "oldest run",
+        "orphans",
+        "parcels under way",
+        "planning",
+    }
+)
+"""Other warnings are configuration advice and raise no alert."""
+ALERTING_PREFIXES = ("breaker ", "projection ")
+"""Prefixes of the checks that exist once per service or read model."""
+PREREQUISITE_CHECKS = frozenset({"database", "migrations"})
+"""If one of these fails, the remaining checks are skipped."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,3 +68,50 @@ class HealthScanner:
         return ScanResult(
             alerts=select_alerts([*findings, *check_disks(directories)]), complete=all_checks_ran(findings)
         )
+
+
+def check_disks(directories: Iterable[Path]) -> Iterator[Finding]:
+    """Yield one finding per disk, named after the first of the directories on it.
+
+    A full disk stops PostgreSQL and therefore all order processing.
+    """
+    devices = set()
+    for directory in directories:
+        try:
+            device, usage = directory.stat().st_dev, shutil.disk_usage(directory)
+        except OSError:  # missing or not accessible
+            continue
+        if device not in devices:
+            devices.add(device)
+            yield check_free_space(directory, total=usage.total, free=usage.free)
+
+
+def check_free_space(directory: Path, *, total: int, free: int) -> Finding:
+    """Evaluate one disk. `free` is the number of bytes available to non-root users."""
+    why = f"{free / 1024**3:.1f} of {total / 1024**3:.1f} GB are free"
+    if free >= min(MIN_FREE_FRACTION * total, SUFFICIENT_FREE_BYTES):
+        return Finding(check=f"disk of {directory}", state="ok", why=why)
+    fix = f"df --human-readable {directory}; then free up space or enlarge the disk"
+    return Finding(check=f"disk of {directory}", state="fail", why=why, fix=fix)
+
+
+def select_alerts(findings: Iterable[Finding]) -> Mapping[str, Alert]:
+    """Return the alerts by check name. Escapes line breaks and bidirectional controls in untrusted text.
+
+    A failure always raises an alert. A warning raises an alert only if an operator needs to act.
+    """
+    return {
+        finding.check: Alert(why=printable(finding.why), fix=printable(finding.fix))
+        for finding in findings
+        if _should_alert(finding)
+    }
+
+
+def all_checks_ran(findings: Iterable[Finding]) -> bool:
+    """Return whether all checks ran, so that a missing alert means that the problem is absent."""
+    return not any(finding.state == "fail" and finding.check in PREREQUISITE_CHECKS for finding in findings)
+
+
+def _should_alert(finding: Finding) -> bool:
+    is_persistent = finding.check in ALERTING_WARNINGS or finding.check.startswith(ALERTING_PREFIXES)
+    return finding.state == "fail" or (finding.state == "warn" and is_persistent)

@@ -12,14 +12,14 @@ rate limit or circuit breaker restricts a service, the worker claims only the pe
 """
 
 from collections import Counter, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from orderwright.application.breakers.worker_interfaces import steps_calling, steps_not_calling
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.jobs import Job, Step
-from orderwright.workers.step_worker.bulkhead import Bulkhead
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.mailbox import WakeUp
@@ -29,6 +29,62 @@ from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 GRANT_INTERVAL_S = 0.1
 IDLE_GRANT_INTERVAL_S = 1.0
 MAX_WAKEUP_WAIT_S = 10.0
+
+
+class Bulkhead:
+    """Snapshot of a worker's free slots. The jobs in `inputs` are about to finish, so their slots count as free.
+
+    Each job in progress takes one slot. A service may occupy at most twice as many slots as remain free, and no slots
+    are reserved for idle services. `job_limits` further limits services that are rate limiting calls, so that the
+    worker does not claim jobs that it cannot start soon.
+
+    One slow service therefore cannot use all the capacity: if other services use 10 of 100 slots, it may use 60.
+    """
+
+    def __init__(
+        self,
+        jobs: ClaimedJobs,
+        capacity: int,
+        inputs: dict[str, Inputs] | None = None,
+        job_limits: Mapping[str, int] | None = None,
+    ) -> None:
+        self._job_limits = job_limits or {}
+        finishing = [job.key.step for order_inputs in inputs.values() for job in order_inputs.jobs()] if inputs else ()
+        self._jobs_by_service = dict(jobs.jobs_by_service)  # cheaper than a Counter; copied several times per iteration
+        for dependency in filter(None, map(DEPENDENCY.get, finishing)):
+            self._jobs_by_service[dependency] = self._jobs_by_service.get(dependency, 0) - 1
+        self.free = max(0, capacity - len(jobs) + len(finishing))
+        self.rejected: set[str] = set()
+
+    def full(self) -> frozenset[str]:
+        """Return the services that have reached their limit, or whose job limit a batch of any size could exceed."""
+        counts = self._jobs_by_service.items()
+        return frozenset(
+            name for name, count in counts if count > 0 and (count >= 2 * self.free or name in self._job_limits)
+        )
+
+    def has_spare_capacity(self, dependency: str) -> bool:
+        """Return whether the service uses few enough slots to justify claiming another batch."""
+        return self._jobs_by_service.get(dependency, 0) < self.free_for(dependency)
+
+    def free_for(self, dependency: str) -> int:
+        """Return the free slots that are within the service's job limit."""
+        if dependency not in self._job_limits:
+            return self.free
+        return max(0, min(self.free, self._job_limits[dependency] - self._jobs_by_service.get(dependency, 0)))
+
+    def take(self, step: Step) -> bool:
+        """Reserve a slot for a job of this step, or return False. Steps without an external call need no slot."""
+        dependency = DEPENDENCY.get(step)
+        if dependency is None:
+            return True
+        count = self._jobs_by_service.get(dependency, 0)
+        if count >= 2 * self.free or not self.free_for(dependency):
+            self.rejected.add(dependency)
+            return False
+        self._jobs_by_service[dependency] = count + 1
+        self.free -= 1
+        return True
 
 
 class Claims:

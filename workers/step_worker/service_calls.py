@@ -28,8 +28,14 @@ from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.workers.step_worker.call_pool_sizing import ConcurrencyControl
-from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, QueuedCall, ThreadCallPool
+from orderwright.workers.step_worker.call_pools import (
+    Caller,
+    CallPool,
+    ConcurrencyControl,
+    GreenletCallPool,
+    QueuedCall,
+    ThreadCallPool,
+)
 from orderwright.workers.step_worker.settings import ServiceLimit
 
 log = structlog.get_logger()

@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import asdict
 
@@ -22,6 +22,8 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.ports.health_queries import SaturatedService
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
@@ -30,7 +32,6 @@ from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox
-from orderwright.workers.step_worker.saturation_reporter import SaturationReporter, SaveSaturation
 from orderwright.workers.step_worker.service_calls import CallDispatcher, ExternalServices
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
@@ -39,6 +40,9 @@ log = structlog.get_logger()
 WATCHDOG_INTERVAL_S = 1.0
 IN_FLIGHT_WAIT_S = 0.5  # short enough to detect hung calls
 IDLE_WAIT_S = 5.0  # short enough to keep the heartbeat fresh
+INTERVAL_S = 2.0
+
+SaveSaturation = Callable[[LeaseOwner, Sequence[SaturatedService]], None]
 
 
 class WorkerStuck(OrderwrightError):
@@ -250,3 +254,25 @@ class StepWorker:
         self.calls.close()
         log.info("drained", **asdict(self.counters))
         return time.monotonic() < self._stop_deadline
+
+
+class SaturationReporter:
+    """Writes only changes, so a worker that keeps up causes no database traffic.
+
+    `orderwright doctor` and the dashboard use these records to show which service is the bottleneck.
+    """
+
+    def __init__(self, read: Callable[[], list[SaturatedService]], save: SaveSaturation) -> None:
+        self._read = read
+        self._save = save
+        self._saved: list[SaturatedService] = []
+        self._due_at = float("-inf")
+
+    def poll(self, owner: LeaseOwner, now: float) -> None:
+        """Save the current state if that is due. Raises `StoreUnavailable`."""
+        if now < self._due_at:
+            return
+        self._due_at = now + INTERVAL_S
+        if (services := self._read()) != self._saved:
+            self._save(owner, services)
+            self._saved = services

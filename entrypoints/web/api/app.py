@@ -1,6 +1,8 @@
 """The WSGI application of the HTTP API: routing, bearer authentication, rate limits and error responses."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from threading import Lock
+from time import monotonic
 from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote_to_bytes, urlsplit
 
@@ -24,7 +26,6 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.api_dependencies import api_backend, api_tokens
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
-from orderwright.entrypoints.web.api.rate_limit import RateLimit
 
 if TYPE_CHECKING:
     from wsgiref.types import StartResponse, WSGIEnvironment
@@ -122,3 +123,25 @@ def _parameters(operation: Operation, request: HttpRequest, segments: Mapping[st
 
 def _problem_response(problem: error_responses.Problem, headers: Mapping[str, str]) -> Response:
     return Response(msgspec.json.encode(problem), problem.status, headers, content_type=error_responses.MEDIA_TYPE)
+
+
+class RateLimit:
+    """A thread-safe token bucket per caller. Each bucket allows a burst of `per_second` requests.
+
+    Each server process counts requests separately.
+    """
+
+    def __init__(self, per_second: int, clock: Callable[[], float] = monotonic) -> None:
+        self.per_second = per_second
+        self._clock = clock
+        self._lock = Lock()
+        self._buckets: dict[str, tuple[float, float]] = {}
+
+    def allow(self, caller: str) -> bool:
+        """Return whether the caller may make a request now, and count it if so."""
+        with self._lock:
+            now = self._clock()
+            left, updated_at = self._buckets.get(caller, (self.per_second, now))
+            left = min(self.per_second, left + (now - updated_at) * self.per_second)
+            self._buckets[caller] = (left - 1 if left >= 1 else left, now)
+            return left >= 1

@@ -16,7 +16,7 @@ from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import metadata as tags
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.checkout_payments import saved_method_of
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.intent_status import to_authorization

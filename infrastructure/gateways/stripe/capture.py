@@ -11,7 +11,7 @@ from datetime import datetime
 
 from orderwright.domain.outside import CapturePayment, PaymentCaptured, Refused
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE, to_rejection
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.intent_status import cancellation_code, has_expired

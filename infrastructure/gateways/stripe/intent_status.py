@@ -15,9 +15,8 @@ from orderwright.domain.outside import (
     Pending,
 )
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.declines import to_decline
-from orderwright.infrastructure.gateways.stripe.objects import Intent
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 Authorization = PaymentAuthorized | PaymentCaptured | PaymentDeclined | Pending
 
@@ -27,6 +26,24 @@ CHECKOUT_TIMEOUT = timedelta(hours=1)
 _CHECKOUT_POLL_INTERVAL, _PROCESSING_POLL_INTERVAL = timedelta(minutes=1), timedelta(hours=1)
 DEFAULT_AUTHORIZATION_LIFETIME = timedelta(days=7)
 """Assumed authorization lifetime for non-card methods, which report no expiry. None is known to be shorter."""
+_IS_HARD_BY_ADVICE = {"do_not_try_again": True, "confirm_card_data": True, "try_again_later": False}
+_HARD_DECLINE_CODES = frozenset(
+    {
+        "card_not_supported",
+        "currency_not_supported",
+        "expired_card",
+        "fraudulent",
+        "incorrect_number",
+        "invalid_account",
+        "lost_card",
+        "merchant_blacklist",
+        "pickup_card",
+        "restricted_card",
+        "revocation_of_all_authorizations",
+        "revocation_of_authorization",
+        "stolen_card",
+    }
+)
 
 
 def to_authorization(intent: Intent, request: AuthorizePayment, now: datetime) -> Authorization:
@@ -96,3 +113,16 @@ def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentA
         else created_at + DEFAULT_AUTHORIZATION_LIFETIME,
         one_capture=not charge.supports_multicapture,
     )
+
+
+def to_decline(problem: Problem) -> PaymentDeclined:
+    """Classify a card decline as hard (never retry) or soft (a retry may succeed).
+
+    If the decline includes Stripe's retry recommendation (`advice_code`), the result follows it.
+    Otherwise, only the codes in the list of hard declines are hard, and every other code is soft. See
+    docs.stripe.com/declines/codes and docs.stripe.com/declines/card.
+    """
+    if "authentication_required" in {problem.code, problem.decline_code}:
+        return PaymentDeclined(code=MUST_ACT, hard=False)
+    hard = _IS_HARD_BY_ADVICE.get(problem.advice_code or "", problem.reason in _HARD_DECLINE_CODES)
+    return PaymentDeclined(code=problem.reason, hard=hard)

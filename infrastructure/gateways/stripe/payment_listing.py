@@ -13,7 +13,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Refund
 from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused

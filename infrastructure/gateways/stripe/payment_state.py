@@ -7,7 +7,7 @@ from datetime import datetime
 
 from orderwright.domain.outside import DisputeState, PaymentState, RefundState
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, has_expired
 from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, Page, Refund, Session

@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from orderwright.domain.outside import PaymentRefunded, Pending, RefundPayment, Refused
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.business_errors import to_rejection
 from orderwright.infrastructure.gateways.stripe.client import Client, Fields, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, Refund

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.outside import AuthorizePayment
 from orderwright.infrastructure.gateways.stripe import metadata
-from orderwright.infrastructure.gateways.stripe.amount_conversion import to_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
 from orderwright.infrastructure.gateways.stripe.client import (
     WITH_CHARGE,
     Client,
@@ -17,8 +17,7 @@ from orderwright.infrastructure.gateways.stripe.client import (
     require_success,
     to_stripe_key,
 )
-from orderwright.infrastructure.gateways.stripe.declines import to_decline
-from orderwright.infrastructure.gateways.stripe.intent_status import Authorization, to_authorization
+from orderwright.infrastructure.gateways.stripe.intent_status import Authorization, to_authorization, to_decline
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Problem
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
 

@@ -16,7 +16,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.infrastructure.gateways.stripe import metadata as tags
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.objects import Amount, Intent, Metadata, Page, Resource, Timestamp
 

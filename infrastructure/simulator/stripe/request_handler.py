@@ -11,19 +11,19 @@ from random import random
 from secrets import token_hex
 from threading import Lock
 from typing import Any
+from urllib.parse import parse_qsl
 
 from pydantic import ValidationError
 
 from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, refunds, routes
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
-from orderwright.infrastructure.simulator.stripe.form_encoding import decode
 from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyStore, Reply
 from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, to_api_error
 from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
-from orderwright.infrastructure.simulator.stripe.timers import catch_up
 
 _KEY = re.compile(r"[sr]k_test_\w+")
+_BRACKETED_KEY = re.compile(r"\[([^\]]*)\]")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -202,3 +202,60 @@ _SERVER_ERROR = replace(
     _error_reply(ApiError(500, "api_error", "Something went wrong on our side.")),
     headers=(("Stripe-Should-Retry", "false"),),
 )
+
+
+def decode(text: str) -> dict[str, Any]:
+    """Decode Stripe's form encoding, which uses brackets for nested values.
+
+    `metadata[order]=7&expand[]=latest_charge` becomes `{"metadata": {"order": "7"}, "expand": ["latest_charge"]}`.
+    """
+    form: dict[str, Any] = {}
+    for name, value in parse_qsl(text, keep_blank_values=True):
+        _set_nested(form, [name.partition("[")[0], *_BRACKETED_KEY.findall(name)], value)
+    return {name: _convert_lists(value) for name, value in form.items()}
+
+
+def _set_nested(form: dict[str, Any], path: list[str], value: str) -> None:
+    *outer, last = path
+    for name in outer:
+        inner = form.setdefault(name or str(len(form)), {})
+        form = inner if isinstance(inner, dict) else {}
+    form[last or str(len(form))] = value
+
+
+def _convert_lists(value: Any) -> Any:  # noqa: ANN401 - arbitrarily nested values
+    if not isinstance(value, dict):
+        return value
+    inner = {name: _convert_lists(child) for name, child in value.items()}
+    return list(inner.values()) if inner and all(map(str.isdigit, inner)) else inner
+
+
+def catch_up(store: ObjectStore, behavior: Behavior) -> None:
+    """Apply the status changes that are due at the fake server's current time.
+
+    Payment authorizations and Checkout Sessions expire. Pending payments and pending refunds complete.
+    """
+    now = store.now()
+    store.request = {"id": None, "idempotency_key": None}
+    for intent in store.all("payment_intent"):
+        if intent["status"] == "processing" and now >= intent["created"] + behavior.bank_s:
+            intents.succeed(store, intent)
+        if intent["status"] == "requires_capture":
+            _expire(store, behavior, intent)
+    for refund in store.all("refund"):
+        refunds.settle(store, behavior, refund)
+    for session in store.all("checkout.session"):
+        if session["status"] == "open" and now >= session["expires_at"]:
+            checkout.expire(store, session["id"])
+
+
+def _expire(store: ObjectStore, behavior: Behavior, intent: StripeObject) -> None:
+    charge = store.get("charge", intent["latest_charge"])
+    card = charge["payment_method_details"].get("card", {})
+    if store.now() < card.get("capture_before", charge["created"] + behavior.hold_s):
+        return
+    if intent["amount_received"]:
+        intents.finish(store, intent, charge)
+    else:
+        store.emit_event("charge.expired", charge)
+        intents.mark_cancelled(store, intent, "expired")

@@ -14,7 +14,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.domain.process.jobs import Step, StepQueueStats
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from orderwright.workers.step_worker.saturation_reporter import INTERVAL_S, SaturationReporter
+from orderwright.workers.step_worker.worker import INTERVAL_S, SaturationReporter
 
 CARRIER = SaturatedService("carrier", 16, 8.0, "setting")
 

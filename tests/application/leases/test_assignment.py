@@ -8,8 +8,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.leases.assignment import partition_number, plan_rebalance, quota
-from orderwright.application.leases.balancer import PartitionBalancer
+from orderwright.application.leases.balancer import PartitionBalancer, partition_number, plan_rebalance, quota
 from orderwright.application.leases.manager import LeaseManager
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases

@@ -304,13 +304,12 @@ def test_scheduling_code_does_not_read_wall_clock() -> None:
             path
             for layer in ("application", "workers", "entrypoints")
             for path in (ROOT / layer).rglob("*.py")
-            if not {"cli", "incoming_webhooks", "outgoing_webhooks", "alerts", "conformance", "support"}
-            & set(path.parts)
+            if not {"cli", "incoming_webhooks", "outgoing_webhooks", "alerts", "conformance"} & set(path.parts)
         ),
     ]
     readers = [
         path for path in sources if re.search(r"\btime\.time|datetime\.(now|utcnow|today)", path.read_text("utf-8"))
     ]
     assert len(sources) > 100
-    # This module reads the wall clock once, to align the latency probes of all workers. No deadline depends on it.
-    assert readers == [ROOT / "workers/step_worker/call_pool_sizing.py"]
+    # One resolves times that users type, and one aligns the latency probes of all workers. No deadline depends on them.
+    assert readers == [ROOT / "application/time_input.py", ROOT / "workers/step_worker/call_pools.py"]

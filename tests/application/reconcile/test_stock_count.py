@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.reconcile.stock_count import read_count
+from orderwright.application.reconcile.stock import read_count
 from orderwright.domain.errors import CommandRefused
 
 TABLE = [

@@ -16,7 +16,7 @@ from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.scopes import Scope
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.web.api.rate_limit import RateLimit
+from orderwright.entrypoints.web.api.app import RateLimit
 from tests.corpus import document
 from tests.entrypoints.api.server import api_server
 

@@ -18,7 +18,7 @@ from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.postgres.projections.verify import verify
-from orderwright.workers.alerts.rules import select_alerts
+from orderwright.workers.alerts.scanner import select_alerts
 from tests.domain.examples import OSLO, an_order
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive, order_placed_request

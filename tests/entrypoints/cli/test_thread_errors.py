@@ -11,7 +11,7 @@ from orderwright.entrypoints.cli.registry import app
 
 PROGRAM = """
 import threading
-from orderwright.entrypoints.cli.thread_errors import exit_on_thread_error
+from orderwright.entrypoints.cli.background_processes import exit_on_thread_error
 
 def die():
     raise {error}("in a thread")

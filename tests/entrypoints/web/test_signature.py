@@ -8,7 +8,7 @@ import stripe
 
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.incoming_webhooks.signature import TOLERANCE_S, InvalidSignature, verify_signature
+from orderwright.entrypoints.web.incoming_webhooks.endpoints import TOLERANCE_S, InvalidSignature, verify_signature
 from tests.entrypoints.web.conftest import CURRENT_SECRET, OLD_SECRET, signed
 
 BODY = '{"id": "evt_1", "name": "Müller"}'.encode()

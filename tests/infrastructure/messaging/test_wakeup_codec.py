@@ -7,7 +7,7 @@ from pydantic import ValidationError
 
 from orderwright.application.ports.messaging import WakeUpBatch
 from orderwright.domain.errors import UndecodableMessage
-from orderwright.infrastructure.messaging.wakeup_codec import (
+from orderwright.infrastructure.messaging.wakeups import (
     MAX_BYTES,
     decode_wakeups,
     encode_wakeups,

@@ -6,7 +6,7 @@ from heapq import heappop, heappush, heapreplace
 from itertools import count
 from random import Random
 
-from orderwright.infrastructure.simulator.capacity import CapacityTracker
+from orderwright.infrastructure.simulator.batch_processor import CapacityTracker
 from orderwright.infrastructure.simulator.settings import Capacity
 from orderwright.workers.step_worker.adaptive_limit import AdaptiveLimit
 

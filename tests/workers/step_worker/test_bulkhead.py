@@ -10,8 +10,8 @@ from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
 from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.workers.step_worker.bulkhead import Bulkhead
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
+from orderwright.workers.step_worker.job_claiming import Bulkhead
 
 ONE_OF_EACH = (Step.RISK, Step.CAPTURE, Step.LABEL, Step.NOTIFY)
 

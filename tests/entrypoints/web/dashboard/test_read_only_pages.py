@@ -13,7 +13,7 @@ from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import display_text
-from orderwright.entrypoints.web.dashboard.charts import by_minute, chart
+from orderwright.entrypoints.web.dashboard.pipeline_overview import by_minute, chart
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import Poison
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe.amount_conversion import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import pytest
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe.amount_limits import validate_payable
+from orderwright.infrastructure.gateways.stripe.amounts import validate_payable
 
 CHECKOUT_TOKEN, SAVED_CARD_TOKEN = "pi_1", "cus_1/pm_1"
 
