@@ -24,7 +24,9 @@ def from_shopify(
     sku_from_name: bool = False,
     include_unpaid: bool = False,
 ) -> ShopOrder:
-    """Convert an order from Shopify's webhooks or REST API.
+    """Convert an order from Shopify's webhooks or REST API, in the currency that the customer paid.
+
+    An order with a free shipping method and no shipping address becomes a store pickup.
 
     Args:
         order: The JSON, parsed or not.
@@ -51,6 +53,13 @@ def from_woocommerce(
 ) -> ShopOrder:
     """Convert an order from WooCommerce's webhooks or REST API.
 
+    The order ID is `id`, because plugins can change `number`. Suborders (with a `parent_id`) are rejected, because they
+    may repeat the items of the parent order. `pending` and `failed` orders are skipped even with `include_unpaid`,
+    because the customer never completed the checkout.
+
+    Amounts redeemed with WooCommerce Gift Cards or PW Gift Cards count toward the total. If the shop displays no
+    decimals, the tolerance for rounding is in whole currency units.
+
     Args:
         order: The JSON, parsed or not.
         id_prefix: Text to put before the order ID, to keep shops apart.
@@ -72,6 +81,9 @@ def from_shopify_csv(
 ) -> ShopOrder:
     """Convert an order from Shopify's CSV export.
 
+    The export has only the shop's currency. It lacks line IDs, weights and personalization text, and does not mark the
+    lines that an edit removed. An order with a free shipping method and no shipping address becomes a store pickup.
+
     Args:
         rows: All rows of one order, as `csv.DictReader` returns them.
         id_prefix: Text to put before the order ID, to keep shops apart.
@@ -92,6 +104,10 @@ def from_amazon(
     rows: Iterable[Mapping[str, str]], *, id_prefix: str = "", sku_from_name: bool = False, include_unpaid: bool = False
 ) -> ShopOrder:
     """Convert an order from Amazon's order report.
+
+    The report has no total. Its tax is added for USD, CAD and MXN, and treated as included for other currencies. The
+    buyer's email address is not imported, because Amazon sends the order emails. A Japanese address without a city uses
+    the prefecture as its city.
 
     Args:
         rows: All rows of one order, as `csv.DictReader` returns them.

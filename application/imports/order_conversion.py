@@ -49,6 +49,15 @@ class SkipReason(StrEnum):
 class ShopOrder:
     """A converted order.
 
+    Lines, discounts, shipping, tax and fees must add up to the shop's total. Tips and duties become fees. To allow for
+    rounding, the sum may differ by one minor unit per line, plus one if shipping is charged. The difference becomes a
+    `Rounding` fee or a discount, and an order with a larger difference is rejected.
+
+    Shipping methods named express, expedited, overnight, same day, next day or second day become `express`. Local
+    pickup becomes store pickup at the warehouse whose ID occurs in the method's name. Otherwise the default applies:
+    the first warehouse, or any warehouse if a warehouse service receives the order. A method that names a carrier's
+    pickup point or parcel locker is shipped.
+
     Attributes:
         order_id: The order's ID in Orderwright, including any prefix.
         shop: The name of the shop or its platform.

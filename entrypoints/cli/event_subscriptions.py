@@ -16,7 +16,10 @@ COLUMNS = ["name", "position", "lag", "oldest_unread", "consumer", "error"]
 
 @command(app, "list", data=True)
 def list_subscriptions(cli: Cli) -> None:
-    """Show each subscription's position in the event log, how far behind it is, its consumer and any handler error."""
+    """Show each subscription's position in the event log, how far behind it is, its consumer and any handler error.
+
+    The lag includes events of the types that the subscription filters out.
+    """
     from orderwright.application.feed.subscriptions import lease_name
 
     with cli.runtime() as runtime:

@@ -48,7 +48,11 @@ def events(  # noqa: PLR0913 - one parameter per option
     ] = None,
     follow: Annotated[bool, typer.Option("--follow", "-f", help="keep printing new events until interrupted")] = False,
 ) -> None:
-    """Print events in order. Personal data stays encrypted, and payment tokens are redacted."""
+    """Print events in order. Personal data stays encrypted, and payment tokens are redacted.
+
+    --since and --until are inclusive and use the time_zone setting. --follow exits with code 5 if the database becomes
+    unreachable.
+    """
     from orderwright.application.feed.envelope import from_recorded
     from orderwright.application.feed.reader import read_pages, type_names
     from orderwright.application.ports.event_feed import EventFilter

@@ -43,7 +43,12 @@ IdPrefix = Annotated[
     ),
 ]
 SkuFromName = Annotated[
-    bool, typer.Option("--sku-from-name", help="use the product name as the SKU if an order line has no SKU")
+    bool,
+    typer.Option(
+        "--sku-from-name",
+        help="use the product name as the SKU if an order line has no SKU; names over 64 characters are shortened and "
+        "end in a hash",
+    ),
 ]
 IncludeUnpaid = Annotated[
     bool,

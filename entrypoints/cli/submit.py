@@ -71,8 +71,8 @@ def submit(  # noqa: PLR0913 - one argument per option
 ) -> int:
     """Submit orders from a file. Safe to repeat, because orders that were submitted earlier are not stored again.
 
-    Exit codes: 0 all accepted or skipped, 4 some accepted, 1 none accepted, 5 database unreachable,
-    130 interrupted.
+    Exit codes: 0 all accepted (now or earlier) or skipped, 4 some accepted, 1 none accepted, 5 database unreachable
+    or new orders paused, 130 interrupted. After 5 or 130, submit the file again.
     """
     from orderwright.application.intake.submit_file import SubmitSettings
     from orderwright.application.intake.submit_report import exit_code

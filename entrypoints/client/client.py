@@ -83,11 +83,20 @@ class Client:
     ) -> Self:
         """Connect to an existing installation.
 
+        Over HTTP, the client verifies TLS certificates against the system's authorities or `SSL_CERT_FILE`, and does
+        not use `HTTPS_PROXY`. It retries after a rate limit response, within the timeout. If a connection closes before
+        the response, it repeats a query, a submission or a request with an idempotency key once. It sends a command
+        without a key on a new connection and never repeats it.
+
+        On a database connection, the client needs the pipeline's `warehouses` setting. Without it, the client accepts
+        and counts stock at any warehouse ID, including one that cannot ship, and restocks returns only at `MAIN`.
+
         Args:
             url: A `postgresql://` URL, or the `https://` or `http://` URL of the API. Defaults to the setting
                 `api_url`, or else to the database in the settings.
             token: The API token. Defaults to the setting `api_token`.
-            timeout: The maximum duration of each call, in seconds.
+            timeout: The maximum duration of each call, in seconds. Over HTTP, it limits connecting and each wait for
+                data.
             by: The actor to record in events and the audit log. The HTTP API records the token's name instead.
 
         Returns:
@@ -178,9 +187,11 @@ class Client:
             customer_id: The shop's customer ID. Omit it to list all orders. Passing None raises an error, so that
                 a guest without an ID cannot see all orders. A search for an ID that contains `@` is logged, and an API
                 token needs the scope `personal-data` for it.
-            status: A value of `Order.status`.
+            status: The current `Order.status`. `shipped` means in transit; the CLI, the SQL tables and the metrics call
+                it `handed_over`. A listed order can already have a newer status.
             payment_status: A value of `Order.payment_status`.
-            fulfillment_status: A value of `Order.fulfillment_status`.
+            fulfillment_status: A value of `Order.fulfillment_status`. Use it to list all `delivered` orders, because
+                their `status` soon becomes `closed`.
             sku: A SKU that the order contains.
             placed_from: The earliest time of placement, with a time zone.
             placed_before: The exclusive end of that period.
@@ -226,6 +237,9 @@ class Client:
 
     def get_stock(self, sku: str) -> Stock:
         """Get the stock of a SKU, as of the last event that the projector processed.
+
+        `available` is never negative, so a shop can publish it. The total can be less than the sum over the warehouses,
+        because one warehouse can fill the backorders of another.
 
         Args:
             sku: The product's SKU.
@@ -339,6 +353,9 @@ class Client:
 
         Returns:
             An iterator of envelopes. Without `follow`, it ends after the events that existed when iteration began.
+
+        Raises:
+            Transient: An outage interrupted the iteration. To resume, pass the last `position` as `after`.
         """
         names = sorted(type_names([types] if isinstance(types, str) else types))
         end, advanced_at = inf, time.monotonic()

@@ -23,7 +23,14 @@ BATCH_BYTES = 4_000_000
 
 
 class OrderProducer:
-    """A thread-safe client for submitting orders. Create it with `connect`, and use it in a `with` statement."""
+    """A thread-safe client for submitting orders. Unlike `Client`, it can submit them through the message broker.
+
+    Create one per process with `connect`, and close it at shutdown. With a forking server such as Gunicorn, connect
+    after the fork. The producer reconnects automatically, and the order IDs that it returns are in Unicode NFC.
+
+    Prefer the database to a broker, because fewer components are involved. With a broker, orders stay queued but
+    unconfirmed while the `orderwright intake` process is down.
+    """
 
     def __init__(self, door: Transport) -> None:
         self._transport = door
@@ -32,21 +39,29 @@ class OrderProducer:
     def connect(cls, url: str | None = None) -> Self:
         """Connect to the database or the message broker.
 
+        The timeout is 3 s for a database and 5 s for a broker. Only `submit` reports that a broker is unavailable.
+
         Args:
-            url: A database URL (`postgresql://`) or broker URL (`amqp://`, `amqps://`, `pgmq://`). Defaults to the
-                database in the settings.
+            url: A database URL (`postgresql://`) with write access, or a RabbitMQ URL (`amqp://`, `amqps://`).
+                `pgmq://` selects the queue in the configured database, and `pgmq://user@host/database` the queue in
+                that database; neither works through a connection pooler. Defaults to the database in the settings,
+                or else to the one in `./.orderwright`.
 
         Returns:
             A producer. Close it, or use it in a `with` statement.
 
         Raises:
-            Misconfigured: The settings are invalid.
+            Misconfigured: The URL or the settings are invalid, or the database lacks migrations or is not durable.
             StoreUnavailable: The database is unreachable.
         """
         return cls(open_transport(url))
 
     def submit(self, order: Document) -> str:
         """Submit an order and wait until it is stored.
+
+        With a database, the producer retries for 10 s, and waits up to 35 s if a statement hangs. With a broker, it
+        waits 3 to 5 s to publish and 10 s for the reply. All errors except `Refusal` inherit from `Transient`, and it
+        is safe to submit the order again after them.
 
         Args:
             order: The order as a mapping, or as JSON text or bytes.
@@ -55,8 +70,11 @@ class OrderProducer:
             The order ID. Resubmitting an identical order returns the same ID.
 
         Raises:
-            Refusal: The order was rejected. Its `errors` attribute lists every problem.
-            Transient: The database, broker or intake is unavailable or did not respond. Resubmitting is safe.
+            Refusal: The order is invalid, or its ID exists with different content. `errors` lists every problem.
+            IntakeClosed: An operator has paused new orders.
+            StoreUnavailable: The database is unavailable.
+            BrokerUnavailable: The broker is unavailable or did not confirm the message.
+            OutcomeUnknown: The order is queued, but the intake did not reply. It may be accepted later.
         """
         outcome = self._submit([order])[0]
         if isinstance(outcome, Refused):
@@ -73,7 +91,8 @@ class OrderProducer:
             An iterator with one `Accepted`, `AlreadyKnown` or `Refused` per order, in input order.
 
         Raises:
-            Transient: The database, broker or intake is unavailable or did not respond. Resubmitting is safe.
+            Transient: A batch failed, with the same errors and timeouts as in `submit`. Resubmit from the first order
+                that has no outcome.
         """
         remaining = iter(orders)
         while batch := list(islice(remaining, BATCH_SIZE)):

@@ -26,7 +26,10 @@ class Subscription:
     """A named consumer of events, for side effects. Use it in a `with` statement.
 
     The handler receives each event in order and at least once. The checkpoint is stored in the database, and replaying
-    projections does not affect it. Of all processes that use the same name, one is active at a time.
+    projections does not affect it. It is saved about every 0.1 seconds while events are handled.
+
+    Of all processes that use the same name, one is active at a time. If it crashes, another takes over after about
+    `lease_s`. A consumer that has been replaced finishes its current event but cannot move the checkpoint.
     """
 
     def __init__(self, runtime: "Runtime", name: str, matching: EventFilter) -> None:
@@ -69,7 +72,8 @@ class Subscription:
         """Handle events until `stop` is called. Waits while another consumer is active or the database is unreachable.
 
         Args:
-            handler: A function that takes an `Envelope`. If it raises, the error is logged and the event is retried.
+            handler: A function that takes an `Envelope`. If it raises, the error is logged to the `orderwright` logger
+                and the event is retried, at intervals that grow to one minute.
 
         Raises:
             CommandRefused: The subscription was deleted.

@@ -17,6 +17,16 @@ if TYPE_CHECKING:
 class Pipeline:
     """The real pipeline on a temporary database, with fake services. Get one from the fixture `orderwright_pipeline`.
 
+    The pipeline never calls a real provider. Leave `payment_service` and the other `*_service` settings unset, or
+    select a built-in option that makes no external calls: `manual`, `none` or `rules`, depending on the service. Any
+    other value raises `Misconfigured`.
+
+    To test the transactional outbox, set `outbox_url` to your application's test database. The test must really commit;
+    with pytest-django, use `django_db(transaction=True)`. Django does not empty the outbox between tests, so run
+    `TRUNCATE orderwright_outbox` in a fixture.
+
+    The pipeline sends no outgoing webhooks. To send them, run `orderwright webhook-sender --until-idle` in the test.
+
     Attributes:
         client: A `Client` that is connected to the database.
         database_url: The URL of the database.
@@ -37,11 +47,18 @@ class Pipeline:
         self.client.execute(ReceiveStock(warehouse or self._default_warehouse, sku, quantity, delivery=uuid4().hex))
 
     def configure_services(self, **behavior: object) -> None:
-        """Change how the fake services respond. For example, `hard_decline_share=1` declines every payment."""
+        """Change how the fake services respond.
+
+        A share of 1 means 100% of orders: `hard_decline_share=1` declines every payment, `review_share=1` makes the
+        fraud check hold every order, and `lost_share=1` makes the carrier lose every parcel.
+        """
         self._pipeline.services.behave(**behavior)
 
     def run_until_idle(self, *, deliver: bool = True, timeout: float = 30.0) -> None:
         """Forward the outbox, run all due jobs with their retries, and update the projections.
+
+        Retries run without delay, and a job that fails permanently becomes a dead letter. Timers, such as a preorder's
+        release date or the expiry of a hold, use the real clock, and this method does not wait for them.
 
         Args:
             deliver: If false, shipped parcels stay in transit.

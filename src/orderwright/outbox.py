@@ -21,6 +21,9 @@ __all__ = ["OutboxStatus", "create_table", "status", "submit", "submit_async"]
 def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
     """Validate an order and write it to the outbox table. Orderwright processes it if your transaction commits.
 
+    With Django, call this inside `transaction.atomic()`; with several databases, pass `connections[alias]`. On an
+    autocommit connection without an open transaction, the order commits immediately.
+
     Args:
         connection: A psycopg 3 `Connection`, `django.db.connection`, or a SQLAlchemy `Session` or `Connection`.
         order: The order as a dictionary, or as JSON text or bytes.
@@ -53,7 +56,11 @@ def status(connection: object, order_id: str) -> OutboxStatus | None:
 
 
 def create_table(connection: object) -> None:
-    """Create the table `orderwright_outbox` unless it exists. Call this from a migration of your application."""
+    """Create the table `orderwright_outbox` unless it exists. Call this from a migration of your application.
+
+    With Django, use `migrations.RunPython(lambda apps, editor: outbox.create_table(editor.connection))`. With Alembic,
+    call `outbox.create_table(op.get_bind())`.
+    """
     outbox_writer.create_table(connection)
 
 
