@@ -37,7 +37,11 @@ def pipeline(request, orderwright_settings, tmp_path, monkeypatch):
 
 @pytest.mark.slow
 def test_the_guides_tests_pass_in_a_new_project(tmp_path):
-    Page("docs/how-to/test-your-application.md").write_files(tmp_path)
+    guide = Page("docs/how-to/python-client.md")
+    guide.write_files(tmp_path)
+    RULES.write_files(tmp_path)
+    *_, tests, settings = guide.blocks("python")
+    (tmp_path / "test_with_settings.py").write_text(f"import pytest\n{tests}{settings}", encoding="utf-8")
     result = subprocess.run(
         [sys.executable, "-m", "pytest", "-Werror", f"--basetemp={tmp_path / 'temp'}"],
         cwd=tmp_path,
@@ -47,7 +51,7 @@ def test_the_guides_tests_pass_in_a_new_project(tmp_path):
         timeout=120,
         check=False,
     )
-    assert (result.returncode, "2 passed" in result.stdout) == (0, True), result.stdout + result.stderr
+    assert (result.returncode, "4 passed" in result.stdout) == (0, True), result.stdout + result.stderr
 
 
 def test_the_applications_client_sees_each_stage_despite_service_errors(pipeline):

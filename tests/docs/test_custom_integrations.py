@@ -22,7 +22,7 @@ def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_
         pytest.skip("openssl or curl is not installed")
     for name in ("warehouse_service.py", "gift_cards.py"):
         shutil.copy(ROOT / "examples" / name, tmp_path)
-    protocol, over_http, manual_scan, in_python = PAGE.blocks("sh")
+    over_http, manual_scan, in_python = PAGE.blocks("sh")
     wait = "until curl -s http://127.0.0.1:8100; do read -t 0.2 <> <(:) || true; done\n"
     start, check = over_http.split("orderwright services check", 1)
     list_picks, scan = manual_scan.splitlines()
@@ -30,7 +30,7 @@ def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_
     scanned = (
         f"{list_picks} >before.json\n{chosen}\n{scan.replace('REFERENCE', '$reference')}\n{list_picks} >after.json\n"
     )
-    script = f"{protocol}{start}{wait}orderwright services check{check}{scanned}{in_python}"
+    script = f"{start}{wait}orderwright services check{check}{scanned}{in_python}"
     script = script.replace("8100", str(reserve_port()))
     result = run_script(
         script.replace("PYTHONPATH=.", f"PYTHONPATH=.:{ROOT / 'src'}"),

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.e2e
 
 PAGE = Page("docs/operations/postgres.md")
 REPLICATION = Page("docs/operations/logical-replication.md")
-OUTBOX = Page("docs/how-to/transactional-submit.md")
+OUTBOX = Page("docs/how-to/submit-orders.md")
 
 
 def execute(dsn, statement, *parameters):

@@ -1,4 +1,4 @@
-"""Run the examples of the Python submission guide and trigger each documented exception."""
+"""Check the outcomes and exceptions that the docstrings of `OrderProducer` describe."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -8,13 +8,10 @@ import psycopg
 import pytest
 
 import orderwright
-from orderwright import OrderProducer, OrderwrightError, Transient
+from orderwright import Accepted, AlreadyKnown, OrderProducer, OrderwrightError, Refusal, Refused, Transient
 from tests.corpus import document
 from tests.docs.command_runner import command_runner
-from tests.docs.page import Page
 from tests.servers.ports import reserve_port
-
-PAGE = Page("docs/how-to/submit-from-python.md")
 
 
 @pytest.fixture(autouse=True)
@@ -29,16 +26,20 @@ def placed(dsn: str) -> list[str]:
     return [stream.removeprefix("order-") for (stream,) in rows]
 
 
-def test_examples_run_as_one_program(database: str, capsys: pytest.CaptureFixture[str]) -> None:
-    names: dict[str, Callable[[OrderProducer, bytes], bool]] = {}
-    exec("\n".join(PAGE.blocks("python")), names)
-    known, new, refused = capsys.readouterr().out.splitlines()
-    assert known == "SHOP-1 was accepted before, with the same content"
-    assert new == "SHOP-2 is new and stored"
-    assert refused.startswith("SHOP-3 is not stored: currency must")
+def test_each_order_gets_its_documented_outcome(database: str) -> None:
+    order = document(order_id="SHOP-1")
     with OrderProducer.connect() as producer:
-        assert names["place"](producer, document(order_id="SHOP-4"))
-    assert placed(database) == ["SHOP-1", "SHOP-2", "SHOP-4"]
+        assert producer.submit(order) == "SHOP-1"
+        with pytest.raises(Refusal) as raised:
+            producer.submit(document(order_id="SHOP-1", total=1))
+        known, new, refused = producer.submit_many(
+            [order, document(order_id="SHOP-2"), document(order_id="SHOP-3", currency="Euro")]
+        )
+    assert (raised.value.order_id, raised.value.errors[0].field) == ("SHOP-1", "total")
+    assert (known, new) == (AlreadyKnown(order_id="SHOP-1"), Accepted(order_id="SHOP-2"))
+    assert isinstance(refused, Refused)
+    assert (refused.order_id, refused.errors[0].field) == ("SHOP-3", "currency")
+    assert placed(database) == ["SHOP-1", "SHOP-2"]
 
 
 def test_submit_many_is_lazy(database: str) -> None:
@@ -70,8 +71,9 @@ TRIGGERS: Mapping[str, Callable[[Path, str], None]] = {
 }
 
 
-def test_error_table_lists_every_exported_exception() -> None:
-    documented = set(re.findall(r"^\| `([A-Z]\w+)` \|", PAGE.text, re.MULTILINE))
+def test_the_docstrings_list_every_exported_exception() -> None:
+    docstrings = f"{OrderProducer.connect.__doc__}{OrderProducer.submit.__doc__}"
+    documented = set(re.findall(r"^ +([A-Z]\w+): ", docstrings, re.MULTILINE))
     exported = {name for name in orderwright.__all__ if isinstance(getattr(orderwright, name), type)}
     errors = {name for name in exported if issubclass(getattr(orderwright, name), OrderwrightError)}
     of_other_clients = {"CommandRefused", "NotFound", "PermissionDenied"}

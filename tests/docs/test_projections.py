@@ -49,4 +49,4 @@ def test_the_documented_sql_function_decodes_ids(database: str) -> None:
 
 
 def test_the_tutorial_shows_the_example() -> None:
-    assert Page("docs/how-to/custom-projections.md").blocks("python")[0] == Page("examples/daily_revenue.py").text
+    assert Page("examples/daily_revenue.py").text in Page("docs/how-to/event-feed.md").blocks("python")

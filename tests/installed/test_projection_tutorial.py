@@ -18,7 +18,8 @@ from tests.infrastructure.postgres.projections.helpers import execute
 from tests.installed.environment import Environment
 from tests.waiting import await_that
 
-PAGE = Page("docs/how-to/custom-projections.md")
+PAGE = Page("docs/how-to/event-feed.md")
+PAGE.text = PAGE.text.split("\n## Write your own projection\n")[1].replace("\n### ", "\n## ")
 ORDER = json.loads(Page("docs/tutorial.md").blocks("json")[0])
 CAPTURED = "SELECT coalesce(sum((data #>> '{amount,amount}')::int), 0) FROM events WHERE type = 'Captured'"
 REVENUE_FACTOR = f"""SELECT net / ({CAPTURED}

@@ -27,7 +27,7 @@ from tests.application.imports.exports import (
     write_rows,
 )
 
-MANUAL = (Path(__file__).parents[3] / "docs/reference/order-mappings.md").read_text(encoding="utf-8")
+MANUAL = (Path(__file__).parents[3] / "docs/reference/file-formats.md").read_text(encoding="utf-8")
 MAPPING = MANUAL.split("```toml")[1].split("```")[0]
 TABLE = """\
 Order No;Date;Status;SKU;Qty;Price;Shipping;Total;First Name;Last Name;Street;ZIP;City;Country
