@@ -5,8 +5,11 @@
 #   docker build -t orderwright .
 #
 # Offline build:
-#   pip download --no-deps -r requirements/image.lock --only-binary :all: -d build/wheels
-#   docker build -t orderwright --build-arg PIP_NO_INDEX=1 .
+#   pip download --require-hashes --no-deps --only-binary :all: -r requirements/image.lock -d build/wheels
+#   docker build -t orderwright --network none --build-arg PIP_NO_INDEX=1 .
+#
+# The build argument PYTHON_IMAGE selects the base image, such as python:3.12-slim, which keeps its own pip. VERSION,
+# REVISION and CREATED override the fixed defaults of the image labels.
 ARG PYTHON_IMAGE=python:3.11-slim
 
 FROM ${PYTHON_IMAGE} AS build

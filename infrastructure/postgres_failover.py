@@ -2,6 +2,10 @@
 
 A former primary may still accept writes. Those writes would be lost, because they never reach the new primary.
 
+Connections default to `target_session_attrs=read-write`. Each one also asks the server whether it is writable, so the
+check works through PgBouncer. Timelines are compared only among the servers in the process's database URLs, so a backup
+that is restored on another server does not affect the process.
+
 This protection is incomplete: a process learns about a failover only when it first connects to the new primary, for
 example because a statement got no response. Until then, the process may still write to the former primary. To prevent
 such writes, operators must either shut down the former primary or use synchronous replication. See

@@ -12,7 +12,8 @@ because the probe does not load settings.
     ready   The process is not shutting down and can reach the database. Processes that consume submitted orders or
             dead-lettered messages must also reach the broker.
 
-Each process needs its own directory for the heartbeat file. The file is removed on clean shutdown.
+Each process needs its own directory for the heartbeat file. The file is removed on clean shutdown. A probe exits
+with code 2 if no directory is given.
 """
 
 import os

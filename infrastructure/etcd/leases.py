@@ -2,7 +2,18 @@
 
 Each new owner of a lease gets a higher number than the previous owner. This number is the fencing token. The new owner
 records its token in PostgreSQL. PostgreSQL then rejects writes with a lower token, so a previous owner can no longer
-change data.
+change data:
+
+1. An etcd transaction acquires the lease. Its revision plus a cluster-wide offset is the token.
+2. Before the owner uses the lease, it stores the token in the table `fences`. This write waits until transactions that
+   use an older token have ended.
+3. Every transaction that the lease protects locks that row and fails unless its token matches.
+
+PostgreSQL accepts each token once. A process whose token is rejected raises the offset, so tokens keep increasing after
+etcd is wiped or restored, and after an installation moves its leases to etcd. A process that uses etcd
+also respects unexpired PostgreSQL leases.
+
+External services cannot check tokens, so a lease that protects external calls relies on the owner's clock instead.
 """
 
 import json

@@ -1,7 +1,7 @@
 """Send HTTP requests to an etcd cluster, with authentication and timeouts.
 
 If one etcd server fails or does not respond, the transport sends the request to the next. Every request must therefore
-be safe to repeat.
+be safe to repeat. The transport tries the last responsive server first.
 """
 
 import json

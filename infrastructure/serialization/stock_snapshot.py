@@ -1,5 +1,8 @@
 """Encode and decode stock snapshots as JSON.
 
+A snapshot caches the state of one SKU in one warehouse. Workers save one every few hundred events, and validate it
+before use.
+
 Increment `FORMAT` after any change to the JSON layout or to the calculation of stock levels. Orderwright then ignores
 the existing snapshots and recomputes the stock levels from events. This module therefore never needs to decode an older
 format.

@@ -15,6 +15,7 @@ from tests.waiting import await_that
 
 GUIDE = Page("docs/operations/one-server.md")
 BACKUP_GUIDE = Page("docs/operations/backup.md")
+UPGRADE_GUIDE = Page("docs/operations/upgrade.md")
 UNITS = ROOT / "deploy" / "systemd"
 PROGRAM = "/opt/orderwright/current/bin/orderwright"
 GATEWAY = "http://127.0.0.1:8077"
@@ -62,7 +63,7 @@ def test_server_installed_from_the_guide_survives_database_loss(tmp_path: Path) 
         assert await_closed_orders(sandbox, 20) == before
         sandbox.run_script(f"{ORDERWRIGHT} replay --verify")
 
-        run_section(sandbox, "Upgrade", version)
+        run_section(sandbox, "Upgrade one server", version, UPGRADE_GUIDE)
         submit(sandbox, range(20, 25))
         assert await_closed_orders(sandbox, 25)[-20:] == before
         sandbox.run_script("systemctl start orderwright-check.service")

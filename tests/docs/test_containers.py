@@ -11,12 +11,14 @@ from tests.deploy.manifests import is_command, is_setting
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "operations" / "containers.md").read_text(encoding="utf-8")
+BACKUP = (ROOT / "docs" / "operations" / "backup.md").read_text(encoding="utf-8")
 COMPOSE = (ROOT / "docker-compose.yml").read_text(encoding="utf-8")
 
 
 def documented_commands() -> list[list[str]]:
     """Return the arguments of each `docker compose run ... cli` example."""
     lines = re.findall(r"^\$ docker compose run .*? cli (.*)$", PAGE, re.MULTILINE)
+    lines += re.findall(r"^\$ docker compose run --rm cli (.*)$", BACKUP, re.MULTILINE)
     return [shlex.split(line.split(" < ")[0]) for line in lines]
 
 

@@ -1,4 +1,4 @@
-"""Check the settings and run the procedures in `docs/operations/etcd.md`."""
+"""Check the etcd settings and run the etcd procedures in `docs/operations/cluster.md`."""
 
 import json
 import os
@@ -20,11 +20,11 @@ from tests.e2e.program import Program
 from tests.servers.ports import reserve_ports
 from tests.waiting import await_that
 
-PAGE = Page("docs/operations/etcd.md")
+PAGE = Page("docs/operations/cluster.md")
 
 
 def test_example_settings_create_an_etcd_client(tmp_path: Path) -> None:
-    (block,) = PAGE.blocks("ini")
+    _cluster, block = PAGE.blocks("ini")
     environment = dict(line.split("=", 1) for line in block.splitlines())
     settings, origins = load(environment=environment, file=None)
     assert [name for name, origin in origins.items() if origin == "environment"] == [
@@ -65,7 +65,7 @@ def documented_cluster(tmp_path, certificates):
     shutil.copy(certificates.ca, tmp_path / "etcd-ca.crt")
     hosts = [f"etcd{number}:{port}" for port in (2379, 2380) for number in (1, 2, 3)]
     addresses = {host: f"127.0.0.1:{port}" for host, port in zip(hosts, reserve_ports(6), strict=True)}
-    [start] = PAGE.shell_blocks_under("Setup")
+    [start] = PAGE.shell_blocks_under("etcd")
     with ExitStack() as members:
         for name in ("etcd1", "etcd2", "etcd3"):
             command = re.sub(r"(--name |urls https://)(etcd1|10\.0\.0\.1)", rf"\g<1>{name}", start.replace("\\\n", ""))
@@ -83,7 +83,7 @@ def documented_cluster(tmp_path, certificates):
 
 @pytest.mark.night
 def test_an_installation_moves_to_etcd_survives_full_storage_and_moves_back(tmp_path, database, documented_cluster):
-    [block] = PAGE.blocks("ini")
+    _cluster, block = PAGE.blocks("ini")
     block = re.sub(r"etcd\d:\d+", lambda host: documented_cluster[host[0]], block).replace("/etc/orderwright/", "")
     with_etcd = dict(line.split("=", 1) for line in block.splitlines())
     program = Program(tmp_path, {"DATABASE_URL": database})
@@ -109,10 +109,11 @@ def test_an_installation_moves_to_etcd_survives_full_storage_and_moves_back(tmp_
 
     await_that(lambda: program.call("settings", "history", **with_etcd).code == 0, within_s=60)
     migrate({}, with_etcd, 17)
-    doctor, *others = PAGE.shell_blocks_under("Monitoring")[0].splitlines()
+    monitor, back_up, _restore = PAGE.shell_blocks_under("Operate etcd")
+    doctor, *others = monitor.splitlines()
     assert "3 of 3 members reachable" in run(program, doctor, code=1, **with_etcd).out  # the server is not durable
     assert all(address in shell("\n".join(others)) for address in documented_cluster.values())
-    shell(PAGE.shell_blocks_under("Backup and restore")[0])
+    shell(back_up)
     assert (tmp_path / "orderwright.snapshot").stat().st_size
 
     shell("while head -c 500000 /dev/zero | etcdctl put filler; do true; done")

@@ -12,7 +12,7 @@ from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
 from tests.waiting import await_that
 
-RUNNING = Page("docs/how-to/run-the-pipeline.md")
+RUNNING = Page("docs/operations/one-server.md")
 LIFECYCLE = Page("docs/design/order-lifecycle.md")
 PAGES = [
     Page(f"docs/{name}.md")
@@ -36,7 +36,7 @@ def free_port() -> int:
 def test_documented_commands_succeed_and_produce_the_documented_events(
     tmp_path: Path, make_postgres: Callable[[], EmbeddedPostgres]
 ) -> None:
-    start, stop, migrate = RUNNING.blocks("sh")
+    start, stop, migrate = RUNNING.shell_blocks_under("Run the pipeline")
     with command_runner(tmp_path, make_postgres().start().dsn) as runner:
         runner.run(migrate)
         runner.run(start.replace("8077", str(free_port())))

@@ -1,4 +1,4 @@
-"""Run the optional steps and the incident runbook of the single-server guide, and the upgrade guide, in a sandbox."""
+"""Run the optional steps of the single-server guide, its incident runbook and the upgrade guide in a sandbox."""
 
 import sys
 
@@ -20,6 +20,7 @@ from tests.waiting import await_that
 
 UPGRADE = Page("docs/operations/upgrade.md")
 MONITORING = Page("docs/operations/monitoring.md")
+RUNBOOK = Page("docs/operations/runbook.md")
 SETTINGS = "/etc/orderwright/orderwright.toml"
 
 
@@ -65,13 +66,14 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         await_response("http://127.0.0.1:8081/api/v1/openapi.json", "openapi")
 
         shell(f"cat >>{SETTINGS}", stdin=f"{MONITORING.span('metrics_address =')}\n")
-        for block in UPGRADE.shell_blocks_under("Upgrade several servers"):
-            shell(block)
+        [upgrade] = UPGRADE.shell_blocks_under("Upgrade one server")
+        rolling = upgrade.replace("sudo systemctl stop orderwright.target\n", "")  # as described for several servers
+        shell(rolling.replace("sudo systemctl start orderwright.target", UPGRADE.span("sudo systemctl restart")))
         shell(MONITORING.span("systemctl enable"))
         await_response("http://127.0.0.1:9460/metrics", "orderwright_database_up 1")
         await_response("http://127.0.0.1:9461/metrics", "orderwright_heartbeat_age_seconds")
 
-        diagnose, reset_archive = GUIDE.shell_blocks_under("Incident runbook")
+        diagnose, reset_archive = RUNBOOK.shell_blocks_under("Incidents on a single server")
         shell(diagnose.splitlines()[0])  # the other lines need a running systemd
         shell(reset_archive.replace("15-main", f"{version}-main"))
         submit(sandbox, range(2, 4))
@@ -79,7 +81,7 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         await_that(lambda: is_streamed(sandbox), within_s=30)
         assert ".backup" in shell(f"sudo pg_backupcluster {version} main list")
 
-        alerts = Page("docs/how-to/troubleshooting.md").blocks("toml")[0]
+        alerts = MONITORING.blocks("toml")[0]
         shell(
             f"cat >>{SETTINGS}", stdin=f'{alerts}mail_service = "smtp://127.0.0.1:25"\nmail_from = "a@shop.example"\n'
         )

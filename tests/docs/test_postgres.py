@@ -16,7 +16,6 @@ from tests.waiting import await_that
 pytestmark = pytest.mark.e2e
 
 PAGE = Page("docs/operations/postgres.md")
-REPLICATION = Page("docs/operations/logical-replication.md")
 OUTBOX = Page("docs/how-to/submit-orders.md")
 
 
@@ -83,7 +82,7 @@ def test_logical_replication_moves_open_orders_to_a_newer_server(tmp_path, simul
     newer = find_binaries()
     older = next((found for found in map(inspect, system_directories()) if found and found.major <= newer.major), newer)
     logical = {"wal_level": "logical", "max_wal_senders": "10"}
-    copy, switch = REPLICATION.blocks("sh")
+    copy, switch = PAGE.shell_blocks_under("Move the database with logical replication")
     with EmbeddedPostgres(tmp_path / "new", settings={"wal_retrieve_retry_interval": "10ms"}) as new:
         with EmbeddedPostgres(tmp_path / "old", binaries=older, settings=logical) as old:
             path = os.pathsep.join([str(newer.directory), os.environ["PATH"]])
@@ -107,6 +106,6 @@ def test_logical_replication_moves_open_orders_to_a_newer_server(tmp_path, simul
             run(program, f"submit {order_file(tmp_path / 'orders.jsonl', 5)}")
             await_closed(new.dsn, 5)
             run(program, "projections wait order_summary")
-            run(program, REPLICATION.span("orderwright doctor"))
+            run(program, PAGE.span("orderwright doctor"))
             run(program, "replay --verify")
     assert simulator.rows("SELECT amount FROM captures") == [(500,)] * 5

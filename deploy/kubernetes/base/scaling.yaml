@@ -1,6 +1,7 @@
 # Worker autoscaling with KEDA. Without KEDA, omit this file and set the worker's `replicas`.
 # orderwright_load(step) counts due and running jobs; the scaler's role needs only EXECUTE on it.
 # The target of 500 is half of a worker's capacity (in_flight).
+# The minimum is two workers; with none, due retries would wait for KEDA's next poll.
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
 metadata:
