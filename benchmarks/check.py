@@ -3,6 +3,8 @@
 The machine may be slow or busy, so the check compares measurements from the same run, mostly of CPU time. It uses the
 best of two interleaved rounds and generous limits. The `--spoil` option verifies the check itself by making every
 insert into the preloaded database scan thousands of events.
+
+The ratios compare a large store with an empty one, a backorder with a new order, and an order with a single commit.
 """
 
 import argparse

@@ -2,6 +2,10 @@
 
 Timing runs from the first message that tells a worker about a job to the last `OrderClosed`. Every order has one line,
 which is in stock. CPU time covers only the workers and PostgreSQL, so it remains meaningful on a shared machine.
+
+An order has 17 events and 7 service calls, with `fsync` and `synchronous_commit` on and notifications over `pgmq://`.
+Orders use 50 SKUs. A Python built without `--enable-optimizations` halves the rate of function calls, which lowers
+throughput by a seventh with in-process gateways and by a fifth over HTTP.
 """
 
 import os

@@ -3,6 +3,9 @@
 One order history is copied many times under new IDs. An open append transaction blocks the projectors while they start
 and distribute the partitions. Timing runs from its rollback until every partition has caught up. Results are medians of
 interleaved rounds, and ratios are relative to one process with one partition.
+
+The history has many holds, cancellations and failures. The `attention` projection reloads each such order, which takes
+most of the time. `benchmarks.replay` measures ordinary orders.
 """
 
 import argparse

@@ -8,6 +8,8 @@ from statistics import median
 
 PAGE = Path(__file__).parent.parent / "docs/reference/benchmarks.md"
 RESULTS_SECTION = re.compile(r"(?<=<!-- figures -->\n).*(?=<!-- end of the figures -->)", re.DOTALL)
+# The page omits these diagnostic rows. Its figures for a whole deployment come from `benchmarks.deployed`.
+NOT_ON_PAGE = re.compile(r"^(ceiling|idle|orders with|time to first|read models)|2 workers")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +35,9 @@ class Row:
 
     @property
     def spread(self) -> str:
+        """The lowest and highest value, or "" for a single round."""
+        if len(self.rounds) == 1:
+            return ""
         return f"{_format_number(min(self.rounds))} - {_format_number(max(self.rounds))}"
 
     @property
@@ -61,20 +66,16 @@ def text(results: Sequence[Row]) -> str:
 
 def update_page(page: str, machine: Sequence[str], results: Sequence[Row]) -> str:
     """Return the page with its results table replaced."""
-    lines = [
-        "```text",
-        *machine,
-        "```",
-        "",
-        "| | median | | lowest - highest | CPU time per order |",
-        "|---|--:|---|---|--:|",
-    ]
-    lines += [
-        f"| {row.name} | {_format_number(row.value)} | {row.unit} | {row.spread} | {row.cost} |" for row in results
-    ]
+    lines = ["```text", *machine, "```", "", "| Measurement | Result | CPU time per order |", "|---|--:|--:|"]
+    lines += [f"| {row.name} | {_result(row)} | {row.cost} |" for row in results if not NOT_ON_PAGE.search(row.name)]
     new, count = RESULTS_SECTION.subn(lambda _: "\n" + "\n".join(lines) + "\n\n", page)
     assert count == 1, "the page lacks the <!-- figures --> and <!-- end of the figures --> markers"
     return new
+
+
+def _result(row: Row) -> str:
+    result = f"{_format_number(row.value)} {row.unit}"
+    return f"{result} (median; range {row.spread})" if row.spread else result
 
 
 def _row(figures: Sequence[Figure]) -> Row:

@@ -1,4 +1,7 @@
-"""Benchmark `orderwright submit` with a file of orders."""
+"""Benchmark `orderwright submit` with a file of orders.
+
+For files over 1 MB, `submit` adds one process per CPU, up to four. Its memory use is constant (110 MB with two).
+"""
 
 import json
 import os

@@ -9,6 +9,10 @@ compete for the GIL. A greenlet switch costs about a microsecond (https://greenl
 
 A running greenlet blocks all other greenlets until it next waits, so it must not do slow work. A greenlet must not hold
 a lock while it waits.
+
+In a one-time measurement, a call took 125 microseconds of CPU time with threads and 75 with greenlets. Two workers with
+64 concurrent calls per service completed a quarter fewer orders with threads at 0 ms latency, and a tenth fewer at
+50 ms.
 """
 
 import select

@@ -5,6 +5,8 @@ libraries hide this information, because they connect and send in one call. This
 
 - `connect` opens the connection. If it fails, the server has not received the request.
 - `exchange` sends the request and reads the response. If it fails, the server may have received the request.
+
+In a one-time measurement, this client used about half the CPU time of urllib3.
 """
 
 import re
