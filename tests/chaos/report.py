@@ -68,7 +68,7 @@ def markdown(outcomes: Iterable[Outcome]) -> str:
 
 
 def faults(rows: Iterable[Row]) -> str:
-    """Format the list of faults for `docs/reliability.md`. Rows with the same fault and level share a line."""
+    """Format the list of faults for `--list`. Rows with the same fault and level share a line."""
     lines = [
         _cells(", ".join(row.number for row in group), fault, SCHEDULES[level])
         for (fault, level), group in groupby(rows, lambda row: (row.fault, row.level))

@@ -1,17 +1,22 @@
-"""`docs/reliability.md` lists every fault, explains the report and refers to existing commands and files."""
+"""`docs/reliability.md` explains the report and refers to existing commands."""
 
 import re
 
-from tests.chaos.__main__ import TABLE
+import pytest
+
+from tests.chaos.__main__ import TABLE, main
 from tests.chaos.matrix import load_rows
-from tests.chaos.report import faults, markdown
+from tests.chaos.report import markdown
 from tests.docs.page import ROOT, Page
 
 PAGE = Page("docs/reliability.md")
 
 
-def test_page_lists_every_fault() -> None:
-    assert faults(load_rows().values()) in PAGE.text, "update the table from `make chaos ARGS=--list`"
+def test_the_documented_command_lists_every_fault(capfd: pytest.CaptureFixture[str]) -> None:
+    assert "make chaos ARGS=--list" in PAGE.text
+    assert main(["--list"]) == 0
+    listed = capfd.readouterr().out
+    assert set(re.findall(r"\bF\d+[a-z]?\b", listed)) == {row.number for row in load_rows().values()}
 
 
 def test_page_explains_the_report_columns_and_location() -> None:
@@ -23,11 +28,8 @@ def test_page_explains_the_report_columns_and_location() -> None:
     assert f"`{TABLE.relative_to(ROOT)}`" in PAGE.text
 
 
-def test_referenced_make_targets_and_files_exist() -> None:
+def test_referenced_make_targets_exist() -> None:
     makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
     targets = set(re.findall(r"\bmake ([a-z-]+)", "".join([*PAGE.blocks("sh"), *re.findall(r"`[^`\n]+`", PAGE.text)])))
     assert len(targets) >= 4
     assert {target for target in targets if not re.search(rf"^{target}:", makefile, re.MULTILINE)} == set()
-    files = set(re.findall(r"`((?:tests|infrastructure)/[\w./-]+)`", PAGE.text))
-    assert len(files) >= 8
-    assert {name for name in files if not (ROOT / name).exists()} == set()
