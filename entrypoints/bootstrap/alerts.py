@@ -29,7 +29,7 @@ class Alerts:
         settings = self._settings
         if not settings.alert_mail:
             raise Misconfigured(
-                "alerts have no recipient: set `alert_mail` to an email address (docs/operations/runbook.md)"
+                "alerts have no recipient: set `alert_mail` to an email address (docs/operations/monitoring.md)"
             )
         if not settings.mail_service.startswith("smtp"):
             raise Misconfigured(

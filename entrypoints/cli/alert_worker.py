@@ -24,6 +24,13 @@ def alerts(
 ) -> int:
     """Send alerts and a daily summary to the email address in the alert_mail setting.
 
+    An alert is sent once a problem has persisted for three minutes, and at most one email every ten minutes. It lists
+    new problems with their fixes, and resolved problems. A recurring problem is reported at most hourly. Disk space
+    counts as low below both 10% and 10 GB. If several alert processes run, only one of them sends email.
+
+    The summary covers orders, payments and open problems, including further orders that a reported problem has
+    affected. It contains no customer names or addresses.
+
     With --once, exits with code 1 if anything needs attention.
     """
     if once:

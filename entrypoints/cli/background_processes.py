@@ -116,7 +116,11 @@ def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = 
 
 @command(app, "projector")
 def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
-    """Keep the read models (the tables that queries use) up to date with new events."""
+    """Keep the read models (the tables that queries use) up to date with new events.
+
+    PostgreSQL notifies projectors and relays of new events. Behind a pooler without `direct_url`, they poll four times
+    per second. Under heavy load, a projector writes once per second, so that it updates each row less often.
+    """
     from orderwright.entrypoints.bootstrap import processes
 
     return serve(

@@ -20,7 +20,22 @@ if TYPE_CHECKING:
     from orderwright.application.privacy.erasure import Eraser
     from orderwright.entrypoints.bootstrap import Runtime
 
-app = group("customers", "Export or erase personal data (GDPR), and manage its encryption.")
+app = group(
+    "customers",
+    """Export or erase personal data (GDPR), and manage its encryption.
+
+    A customer ID is case-sensitive. It selects all orders, and rejected orders in dead letters, with that ID. --email
+    selects every customer and guest who ordered with the address or has it as their customer ID, and the rejected
+    orders with that address or such a customer's ID. This search reads every customer key. --order selects a guest's
+    order and its replacements.
+
+    A rejected order without a customer ID also matches if it has the ID of a selected order and the same email address.
+    If it has no email address, it must not name another recipient.
+
+    Other dead letters are only listed as possible matches: a message that cannot be parsed but contains an identifier,
+    or another order with the same order ID or email address.
+    """,
+)
 
 CustomerId = Annotated[str | None, typer.Argument(metavar="ID", help="the shop's customer ID")]
 Email = Annotated[str | None, typer.Option(help="select the customer by email address", show_default=False)]
@@ -87,6 +102,10 @@ def erase(  # noqa: PLR0913 - one parameter per option
     """Permanently erase a customer's names, addresses, notes and messages. This cannot be undone.
 
     The command is rejected while the customer has an open order or is owed money.
+
+    With --older-than, returns, refunds and replacements count as activity. The command reads every order and waits once
+    for cached keys. It lists the customers that it must reject and the old dead letters that are still open, erases the
+    rest, and exits with code 4.
     """
     if older_than and (again or dead_letter or (customer_id, email, order) != (None, None, None)):
         raise Usage("--older-than selects the customers itself; omit ID, --email, --order, --dead-letter and --again")
@@ -175,7 +194,11 @@ def _erase_older(cli: Cli, runtime: "Runtime", operator: "Operator", days: int, 
 def export(
     cli: Cli, *, customer_id: CustomerId = None, email: Email = None, order: Guest = None, dead_letter: Confirmed = None
 ) -> None:
-    """Export a customer's orders, notes and messages as JSON, for a data subject access request."""
+    """Export a customer's orders, notes and messages as JSON, for a data subject access request.
+
+    Each order's `label_files` holds its shipping and return labels, with the `content` encoded as Base64. From a
+    message with several people's orders, only the customer's are exported.
+    """
     from orderwright.entrypoints.cli.output import to_json
 
     with cli.runtime() as runtime:
@@ -189,7 +212,9 @@ def export(
 def prune(cli: Cli, *, dry_run: DryRun = False) -> None:
     """Remove the email links and customer keys that rejected orders left behind. No order loses data.
 
-    No downtime is needed.
+    Earlier releases stored a key or an email link even for a rejected order, so an address could be linked to another
+    guest with the same order ID. Export and erasure do not follow such a link, but the dashboard's search does.
+    `doctor` checks 1,000 keys, or all keys with --verify-all. No downtime is needed.
     """
     from orderwright.domain.errors import CommandRefused
 
@@ -233,7 +258,8 @@ def rewrap(cli: Cli) -> int:
 def encrypt(cli: Cli) -> int:
     """Encrypt the orders, notes and dead letters that earlier releases stored in plain text.
 
-    Run this as the database owner. No downtime is needed.
+    Run this as the database owner. No downtime is needed. The command rewrites stored events. Database triggers allow
+    it to change only personal data fields, and the table `sealings` records who encrypted which events.
     """
     with cli.runtime() as runtime, stopping() as stopper, progress("encrypted") as show:
         count, incomplete = runtime.customers.encrypt_legacy_data(on_progress=show, stopping=stopper.is_set)

@@ -15,7 +15,11 @@ COLUMNS = ["name", "state", "holder", "epoch", "since", "expires_at", "beacon"]
 
 @command(app, "list", data=True)
 def list_leases(cli: Cli) -> None:
-    """List leases and their owners. A lease marked `free` was not released, but another process can take it over."""
+    """List leases and their owners. A lease marked `free` was not released, but another process can take it over.
+
+    `projector:order_summary/2` and `relay:0` are partitions, `projector-member:1` is a participating projector, and the
+    owner of `relay:sweep` recovers the jobs of dead workers.
+    """
     with cli.runtime() as runtime:
         leases = runtime.coordination.held()
     rows = [{**asdict(lease), "state": "held" if lease.held else "free"} for lease in leases]

@@ -23,7 +23,13 @@ Name = Annotated[str, typer.Argument(help="projection name")]
 
 @command(app, "status", data=True)
 def status(cli: Cli, names: Names = None) -> None:
-    """Show each projection's version, position and lag, and the event and traceback if it has stopped."""
+    """Show each projection's version, position and lag, and the event and traceback if it has stopped.
+
+    All events up to `position` are applied. The state is `running` in normal operation, and `rebuilding` while `replay`
+    builds a replacement. It is `repartitioning` while the partitions advance to `barrier`, where their number changes
+    to `wanted`. It is `stopped` if an event cannot be applied or the code has the wrong version (see `reason`); the
+    other partitions continue.
+    """
     from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
 
     with cli.runtime() as runtime:
@@ -165,7 +171,10 @@ def partition(
     """Change the number of partitions into which projector processes divide their work, without downtime.
 
     The change takes effect when all partitions have reached the same event log position. The command is safe to
-    repeat. To cancel a pending change, pass the current number of partitions.
+    repeat. To cancel a pending change, pass the current number of partitions. A stopped partition blocks the change
+    until you fix its error. Crashes cannot skip or repeat events.
+
+    A fixed hash of the order ID, or of the warehouse and SKU, selects the partition.
     """
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()

@@ -61,7 +61,40 @@ def reconcile(
         ),
     ] = None,
 ) -> int:
-    """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference."""
+    """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference.
+
+    With Stripe and no --statement, the command reads every payment through the API, 100 per request, and skips other
+    installations' payments. Captures and refunds made in the Stripe Dashboard match once a worker has recorded them.
+
+    A Stripe payments export needs the columns `id`, `Created (UTC)`, `Amount`, `Amount Refunded`, `Currency`, `Status`,
+    `Captured` and `PaymentIntent ID`. Payments are matched by gateway reference, within the export's date range. An
+    export cannot verify refunds or the amount of a partial capture. In a stock count, rows for the same warehouse and
+    SKU are summed. Files can have any Unicode encoding.
+
+    A JSON statement holds ledger entries, as JSON Lines or an array, or saved responses of
+    `GET /payments/movements/start`. `operation` is authorize, capture, void or refund, and `amount` is in minor units:
+
+    `{"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1", "amount": 1999, "currency": "EUR",
+    "at": "2026-11-23T10:00:00Z"}`
+
+    The column `recorded` shows Orderwright's value, and `compared with` the provider's. In JSON keys and in the names
+    of the following differences, `here` means Orderwright and `there` means the provider.
+
+    `another amount`: The captured or refunded totals differ.
+
+    `unknown here`: Stripe has money that no order records. This includes other applications' payments.
+
+    `unknown there`: Stripe has no such payment for this installation. Check that the API key belongs to the right
+    account and mode (test or live).
+
+    `unanswered here`: The records differ, and a payment request has had no response for longer than --timeout.
+
+    `disputed there`, `released there`: Orderwright has not recorded a dispute, or the release of an authorization.
+
+    `still authorized there`: Stripe holds money that the order no longer needs.
+
+    `payment of another order`: An earlier release accepted one payment for two orders.
+    """
     cli.use_dev_simulator()
     with cli.runtime() as runtime:
         counted = _read_stock_count(cli, count) if count else None

@@ -44,7 +44,8 @@ def replay(
     """Rebuild read models from the event log in new tables, and switch queries to those tables when they are ready.
 
     Readers see no change until the switch. A replay repeats no side effects, such as payments or emails. An
-    interrupted replay resumes where it stopped, unless the projection's code has changed.
+    interrupted replay resumes where it stopped, unless the projection's source file has changed. If only a module that
+    it imports has changed, pass --restart.
     """
     if verify and (no_switch or restart):
         raise Usage(

@@ -17,7 +17,27 @@ if TYPE_CHECKING:
     from orderwright.application.ports.settings_store import Change
     from orderwright.application.settings.editor import Difference, Edit
 
-app = group("settings", "View, change and roll back live settings, which apply without a restart.")
+app = group(
+    "settings",
+    """View, change and roll back live settings, which apply without a restart.
+
+    Every change appends a version to the table `settings_changes`, or to etcd if `coordination_url` is set. Concurrent
+    changes to different settings are merged; with --expect, the command exits with code 3 instead. Workers, relays and
+    the intake log `settings in force` with the version. With PostgreSQL, they receive notifications and also poll every
+    ten seconds, or twice per second behind a connection pooler.
+
+    While PostgreSQL or etcd is unavailable, processes keep their settings, and new processes read the cache
+    `settings-*.json` in `data_dir`. The file's name depends on the server and database (or etcd members and prefix),
+    not on passwords, TLS or member order.
+
+    If a value comes from a newer release, an older process logs `rejected new settings` and uses the newest version
+    that it fully understands.
+
+    If a failover or restore loses changes, processes log `the settings store has lost versions`, even after a restart,
+    and `doctor` gives details. After a failover, they switch to the stored settings: check `settings history` and
+    repeat the lost changes.
+    """,
+)
 
 LIST_COLUMNS = ["setting", "value", "origin", "version", "by", "since", "why"]
 HISTORY_COLUMNS = ["version", "at", "who", "why", "changed"]

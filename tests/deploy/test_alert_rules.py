@@ -65,6 +65,6 @@ def test_each_problem_fires_exactly_one_alert(tmp_path):
 
 def test_every_alert_links_to_its_runbook_entry():
     page = "docs/operations/runbook.md"
-    headings = re.findall(r"^## (.+)$", (DEPLOY.parent / page).read_text(), re.MULTILINE)
+    headings = re.findall(r"^### (.+)$", (DEPLOY.parent / page).read_text(), re.MULTILINE)
     links = {rule["alert"]: rule["annotations"]["runbook"] for rule in RULES}
     assert links == {heading: f"{page}#{heading.lower()}" for heading in headings}

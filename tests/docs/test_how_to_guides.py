@@ -14,14 +14,13 @@ from tests.waiting import await_that
 
 RUNNING = Page("docs/operations/one-server.md")
 LIFECYCLE = Page("docs/design/order-lifecycle.md")
+RUNBOOK = Page("docs/operations/runbook.md")
 PAGES = [
     Page(f"docs/{name}.md")
     for name in (
-        "how-to/troubleshooting",
         "how-to/submit-orders",
         "reference/order-schema",
         "how-to/manage-orders",
-        "reference/settings",
     )
 ]
 
@@ -42,6 +41,8 @@ def test_documented_commands_succeed_and_produce_the_documented_events(
         runner.run(start.replace("8077", str(free_port())))
         await_that(lambda: runner.call("doctor")[0] == 0, within_s=60)
         with runner.assert_state_restored():
+            for title in ("Diagnose a problem", "Circuit breakers", "Dead letters", "Reconciliation"):
+                runner.run(*RUNBOOK.shell_blocks_under(title))
             output = runner.run_pages(*PAGES)
         recorded = {event["type"] for event in runner.json("orders", "timeline", "WEB-2001")}
         runner.run(stop)

@@ -44,7 +44,6 @@ TESTED = {
         "workers/intake/test_outbox.py",
         "docs/test_postgres.py",
     ),
-    "docs/how-to/troubleshooting.md": (4, "docs/test_how_to_guides.py"),
     "docs/how-to/warehouse.md": (4, "docs/test_back_office.py", "docs/test_development_server.py"),
     "docs/operations/backup.md": (
         23,
@@ -54,7 +53,6 @@ TESTED = {
         "deploy/test_one_server.py",
     ),
     "docs/operations/cluster.md": (8, "deploy/test_patroni.py", "drill/postgres.py", "docs/test_etcd.py"),
-    "docs/operations/concurrency.md": (1, "docs/test_settings.py"),
     "docs/operations/containers.md": (6, "docs/test_containers.py"),
     "docs/operations/one-server.md": (
         12,
@@ -64,18 +62,17 @@ TESTED = {
     ),
     "docs/operations/personal-data.md": (9, "application/privacy/test_manual.py"),
     "docs/operations/postgres.md": (4, "docs/test_postgres.py"),
-    "docs/operations/projections.md": (6, "docs/test_projections.py"),
     "docs/operations/rabbitmq.md": (4, "docs/test_rabbitmq.py"),
-    "docs/operations/settings.md": (5, "docs/test_settings.py"),
+    "docs/operations/runbook.md": (6, "docs/test_how_to_guides.py", "docs/test_one_server_operations.py"),
+    "docs/operations/scaling.md": (5, "docs/test_projections.py", "docs/test_settings.py"),
     "docs/operations/upgrade.md": (
         1,
         "deploy/test_one_server.py",
         "docs/test_one_server_operations.py",
         "docs/test_providers.py",
     ),
-    "docs/reference/benchmarks.md": (2,),
     "docs/reference/order-schema.md": (1, "docs/test_how_to_guides.py"),
-    "docs/reference/settings.md": (1, "docs/test_how_to_guides.py"),
+    "docs/reference/settings.md": (2, "docs/test_settings.py"),
     "docs/reference/tables.md": (1, "docs/test_projections.py"),
     "docs/reliability.md": (1,),
     "docs/tutorial.md": (5, "docs/test_readme.py"),
@@ -101,10 +98,6 @@ NOT_RUN = {
     "docs/operations/containers.md": {
         "docker compose": "needs a container engine; see tools/containers/run.py",
         "kubectl": "needs a Kubernetes cluster",
-    },
-    "docs/reference/benchmarks.md": {
-        "make bench": "needs an idle machine",
-        "python -m benchmarks": "needs an idle machine",
     },
     "docs/reliability.md": {"make chaos": "is itself a test harness"},
 }

@@ -1,4 +1,4 @@
-"""Run the examples in `docs/operations/projections.md` against a populated database."""
+"""Run the projection examples of `docs/operations/scaling.md` against a populated database."""
 
 import re
 from pathlib import Path
@@ -14,7 +14,7 @@ from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
 from tests.infrastructure.postgres.projections.helpers import execute
 
-PAGE = Page("docs/operations/projections.md")
+PAGE = Page("docs/operations/scaling.md")
 
 
 @pytest.mark.e2e
@@ -23,14 +23,15 @@ def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: st
     with command_runner(tmp_path, database) as shell:
         shell.run("orderwright replay")
         with shell.assert_state_restored():
-            shell.run_pages(PAGE)
+            shell.run("".join(PAGE.shell_blocks_under("Operating projections and relays")))
     assert verify(database) == []
     (query,) = PAGE.blocks("sql")
     assert execute(database, query) == [(status(database)[0].position,)]
 
 
 def test_every_projection_state_is_documented() -> None:
-    documented = set(re.findall(r"^\| (\w+) \|", PAGE.text, re.MULTILINE)) - {"State"}
+    section = Page("docs/reference/cli.md").text.partition("### orderwright projections status")[2].partition("|")[0]
+    documented = set(re.findall(r"(?:is|and)\s`(\w+)`", section))
     assert documented == set(ProjectionStatus.__annotations__["state"].__args__)
 
 

@@ -1,4 +1,4 @@
-"""Check the settings pages against the settings model and run their commands."""
+"""Check the settings page against the settings model and run their commands."""
 
 import re
 from pathlib import Path
@@ -10,7 +10,8 @@ from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
 
 REFERENCE = Page("docs/reference/settings.md")
-LIVE = Page("docs/operations/settings.md")
+SCALING = Page("docs/operations/scaling.md")
+LIVE = REFERENCE.text.partition("\n## Live settings\n")[2]
 ONLY_LIVE = {"paused", "rates", "intake_open"}
 ROW = re.compile(r"^\| (`[a-z_]+`(?:, `[a-z_]+`)*) \| (?:`(.+?)`)? ?\|", re.MULTILINE)
 
@@ -34,23 +35,28 @@ def test_live_settings_commands_succeed_and_restore_the_state(tmp_path: Path, da
     with command_runner(tmp_path, database) as runner:
         runner.run('orderwright settings set sweep_s=1 rates.mail=50 --reason "set before"')
         with runner.assert_state_restored():
-            output = runner.run_pages(LIVE)
-        [console] = LIVE.blocks("console")
-        command, answer = console.removeprefix("$ orderwright ").split("\n", 1)
-        assert runner.call(*command.split()) == (3, "", answer)
-        runner.run_pages(Page("docs/operations/concurrency.md"))
+            output = runner.run_pages(REFERENCE)
+        runner.run(*SCALING.shell_blocks_under("Concurrency and bottlenecks"))
         assert runner.json("settings", "get", "rates")["value"] == {"mail": 50, "payment": 40}
     assert "carrier's maintenance until 14:00" in output
-    assert "closed since" in output
 
 
-def test_both_pages_list_all_live_settings(tmp_path: Path, database: str) -> None:
+@pytest.mark.slow
+def test_a_live_change_is_validated_and_reported_by_doctor(tmp_path: Path, database: str) -> None:
+    with command_runner(tmp_path, database) as runner:
+        code, _, error = runner.call("settings", "set", "attempts=500", "backof_s=1", "--reason", "test")
+        assert code == 3
+        assert "attempts: Input should be less than or equal to 100" in error
+        assert "did you mean backoff_s?" in error
+        runner.run("orderwright settings set intake_open=false --reason stocktaking")
+        assert "closed since" in runner.run("orderwright doctor || true")
+        assert "intake_open" in runner.run("orderwright settings diff")
+        runner.run("orderwright settings rollback 0 --reason undo --dry-run")
+        runner.run("orderwright settings watch --until 1")
+
+
+def test_the_page_lists_all_live_settings(tmp_path: Path, database: str) -> None:
     with command_runner(tmp_path, database) as runner:
         live = {row["setting"] for row in runner.json("settings", "get")}
-    listed = set(re.findall(r"`([a-z_]+)(?:=false)?\*?`", LIVE.text))
-    assert {name for name in live if name not in listed and not name.startswith("breaker_")} == set()
-    assert "`breaker_*`" in LIVE.text
-    [section] = re.findall(
-        r"^## Concurrency, retries and circuit breakers$(.*?)^## ", REFERENCE.text, re.MULTILINE | re.DOTALL
-    )
-    assert set(documented(section)) == live - ONLY_LIVE
+    assert set(re.findall(r"(?m)^\| `([a-z_]+)` \|", LIVE)) == live
+    assert set(documented(LIVE)) == live - ONLY_LIVE

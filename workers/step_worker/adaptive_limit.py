@@ -3,6 +3,15 @@
 The concurrency limit rises when the service responds quickly and more calls are waiting to start. The limit falls when
 the service slows down, fails or rejects calls because of rate limiting. This module only computes the limit; it
 performs no I/O and reads no clock.
+
+- If calls are waiting and latency is steady, the limit grows by up to 50% per round of calls, but by at most 32.
+- If latency exceeds 1.75 times its value under low load plus 20 ms, or 60% of `call_deadline_s` or
+  `breaker_slow_call_s`, the limit falls, but not below 16. Delays inside a busy worker do not count. While latency
+  keeps the limit from growing, workers return to 16 every 30 s to measure the latency under low load again.
+- A failure or timeout lowers the limit by one, but not below 16. If over 5% of calls fail, it grows slowly for 30 s.
+- Each 429 lowers the limit by at most one, down to one call per second. The limit then grows slowly for 30 s.
+- If the circuit breaker opens, or there are no calls for 5 s, a higher limit returns to 16, so that calls do not resume
+  in a burst.
 """
 
 from collections import Counter, defaultdict
