@@ -99,6 +99,10 @@ NOT_RUN = {
         "docker compose": "needs a container engine; see tools/containers/run.py",
         "kubectl": "needs a Kubernetes cluster",
     },
+    "docs/operations/runbook.md": {
+        "systemctl --failed": "needs a running systemd",
+        "journalctl --unit 'orderwright@*'": "needs a running systemd",
+    },
     "docs/reliability.md": {"make chaos": "is itself a test harness"},
 }
 
