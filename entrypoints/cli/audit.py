@@ -29,8 +29,13 @@ def export(
 ) -> None:
     """Print the whole audit log, newest first, without customers' personal data.
 
-    It lists commands, changes to circuit breakers, settings, users, API tokens and webhook endpoints, and access to
-    personal data. The command fails if the projector does not catch up with the event log.
+    The columns are `at` (UTC), `who`, `kind`, `action`, `subject_type`, `subject_id` and `reason`. The kind `command`
+    is a command on an order, stock or a dead letter. Its `action` is the event type, and its note is omitted because it
+    can name a customer. The kinds `breaker` and `settings` are changes to circuit breakers and live settings, with the
+    reason as the operator typed it. The kind `access` is access to personal data, a search by email address, or a
+    change to a user, API token or webhook endpoint.
+
+    The command fails if the projector does not catch up with the event log within `replica_wait_s`.
     """
     from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.queries.audit_log import AuditRecord

@@ -78,7 +78,11 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Cancel some or all of an order's units. Exits with code 3 if they have already shipped."""
+    """Cancel some or all of an order's units. Exits with code 3 if they have already shipped.
+
+    With --line, backordered units are cancelled before allocated ones. The customer pays for the remaining units, with
+    prorated tax and discount, plus shipping if anything ships.
+    """
     from orderwright.application.commands.orders import CancelOrder
 
     if (order_id is None) == (file is None):
@@ -228,7 +232,8 @@ def change(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Change the shipping address of unshipped units, or the payment method.
 
-    After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced.
+    After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced. The stock
+    stays allocated.
     """
     from orderwright.application.commands.orders import ChangeAddress
     from orderwright.application.commands.payments import ChangePaymentToken

@@ -37,7 +37,15 @@ File = Annotated[Path | None, typer.Option(help="the file to write, or - for sta
 def labels(
     cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
 ) -> int:
-    """Save shipping labels as one printable file, and list the parcels that have no label."""
+    """Save shipping labels as one printable file, and list the parcels that have no label.
+
+    An order ID selects the order's unshipped parcels, or all its parcels if none is left to ship. Exits with code 4 if
+    the file is incomplete, and with code 3 if no file was written.
+
+    PDF labels keep the carrier's page sizes. PNG labels become a black-and-white PDF whose short side is 4 inches,
+    unless the image specifies 150 dpi or more. Send ZPL labels to the printer as raw data. SVG labels become a
+    self-contained HTML file with a new sheet for each parcel. Return labels use the same file types.
+    """
     return _save(cli, "labels", _build(cli, "labels", orders or [], parcel or [], warehouse), file)
 
 

@@ -94,6 +94,9 @@ def reconcile(
     `still authorized there`: Stripe holds money that the order no longer needs.
 
     `payment of another order`: An earlier release accepted one payment for two orders.
+
+    For returns, the command checks that every restocked unit is in the stock ledger (`restock`), every replacement
+    order exists (`replacement`), and every refund is on the order that the customer paid for (`return refund`).
     """
     cli.use_dev_simulator()
     with cli.runtime() as runtime:

@@ -38,7 +38,24 @@ def report(
 ) -> None:
     """Export payments, shipments, returns or stock for a range of days.
 
-    The range includes its first and last day, in the configured time zone. Amounts are decimals, such as 12.50.
+    The range includes its first and last day, in the configured time zone. Amounts are decimals, such as 12.50,
+    and are strings in JSON.
+
+    Payments: `source` is `orderwright`, `checkout` (captured before the order arrived) or `provider` (such as a refund
+    in the Stripe Dashboard). A refund counts once the provider accepts it. If it fails later, a `refund_failed` row
+    reverses it. A dispute counts only after the shop loses it.
+
+    Shipments: `line` is the line's number in the submitted order, and `line_id` is its ID, if one was submitted. In
+    this report and the returns report, `original_order_id` links a replacement order to the order that the customer
+    paid for, and is otherwise empty.
+
+    Returns: the first `action` is `requested`, or `claimed` for a parcel problem or a cancelled replacement. The return
+    can then be `rejected` or `cancelled`. Received units are `restocked` or `written_off`. Settled units are
+    `refunded`, `replaced`, `not_compensated`, or `already_refunded` if an earlier refund covered them. The first row of
+    a settlement holds the whole `refund` and `fee`. `refund` is the approved amount, including any part owed to a gift
+    card; the payments report shows what the provider paid.
+
+    Stock: the columns count units on hand. `received` includes restocked returns.
     """
     from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.reports import REPORTS

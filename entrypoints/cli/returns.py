@@ -84,7 +84,10 @@ def create(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Create an approved return for shipped units of an open or closed order."""
+    """Create an approved return for shipped units of an open or closed order.
+
+    Each order numbers its returns from 1, and can have up to 1,000.
+    """
     from orderwright.application.returns.commands import CreateReturn
 
     if bool(line) == everything:

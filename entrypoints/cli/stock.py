@@ -73,7 +73,14 @@ def receive(  # noqa: PLR0913 - one parameter per option
     """Add delivered goods to stock. Repeating the command with the same delivery ID adds only SKUs not yet recorded.
 
     All rows of a file are recorded together, so that each backordered order is allocated its stock in one step. A file
-    with more than 10,000 SKUs is recorded in several batches.
+    with more than 10,000 SKUs is recorded in several batches. Thousands of rows pause other writes for a few seconds.
+    A changed quantity in a repeated delivery rejects the whole delivery. Rows with quantity 0 are skipped, and the
+    command then exits with code 4.
+
+    If you scan goods one by one, give each scan its own delivery ID, and set `consolidation_window_s` for this command.
+    With 600, a backordered order waits until ten minutes after the last scan that gave it more units. The wait ends
+    early if something else triggers its allocation, such as a whole delivery or stock freed by another order. New
+    orders do not wait.
     """
     from orderwright.application.commands.stock import ReceiveStock
 
