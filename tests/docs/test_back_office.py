@@ -20,8 +20,8 @@ from tests.e2e.program import order_line
 
 pytestmark = pytest.mark.slow
 
-RETURNS, WAREHOUSE, ATTENTION, REPORTS, ORDERS = (
-    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "needs-attention", "reports", "manage-orders")
+RETURNS, WAREHOUSE, DASHBOARD, ORDERS = (
+    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders")
 )
 LINES = [{"sku": "CUP-BLUE", "quantity": 3, "amount": 3000}, {"sku": "TEA", "quantity": 1, "amount": 500}]
 NEW_ADDRESS = {"name": "Test Customer", "street": "2 Test Street", "city": "Leeds", "country": "GB"}
@@ -75,7 +75,8 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     assert "restocked" in shop.run(RETURNS.span("orderwright report"))
 
     first, last = (str(before.date() + timedelta(days)) for days in (-1, 1))
-    export, past = (block.replace("2026-11-01", first).replace("2026-11-30", last) for block in REPORTS.blocks("sh"))
+    reports = DASHBOARD.shell_blocks_under("Reports and past states")
+    export, past = (block.replace("2026-11-01", first).replace("2026-11-30", last) for block in reports)
     shop.run(export)
     rows = csv.DictReader(Path("payments.csv").read_text(encoding="utf-8-sig").splitlines())
     assert [(row["order_id"], row["net"]) for row in rows] == [("A-1001", "35.00"), ("A-1001", "-20.00")]
@@ -123,8 +124,9 @@ def test_a_shop_requests_a_return(shop):
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
 def test_staff_list_print_and_ship_parcels(shop):
     shop.submit("WEB-2001", "WEB-2003")
-    listing, printing, _dev = WAREHOUSE.blocks("sh")
-    assert shop.run(listing).count("WEB-2003") >= 2
+    _dev, printing = WAREHOUSE.blocks("sh")
+    listing = shop.run(WAREHOUSE.span("orderwright parcels list"))
+    assert ("WEB-2001" in listing, "WEB-2003" in listing) == (True, True)
     shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --line"))
     assert [parcel.status for parcel in shop.order("WEB-2001").parcels] == ["delivered", "picking"]
     assert "image/svg+xml" in shop.run(printing.replace("| lp", ""))
@@ -162,17 +164,28 @@ def test_attention_items_are_settled_and_dismissed(shop, tmp_path):
     shop.run("orders cancel WEB-2004")
     shop.pipeline.configure_services(lost_share=1)
     shop.submit("WEB-2005", "#1 it's", "-2")
-    listing, dismiss, settle, in_bulk = ATTENTION.console_commands()
-    _command, _since, *documented = ATTENTION.blocks("console")[0].splitlines()
-    assert " ".join(" ".join(documented).split()) in " ".join(shop.run(f"{listing} -o table").split())
-    shop.run(f"{dismiss}\n{settle}")
+    dismiss, settle, in_bulk = ORDERS.shell_blocks_under("Work through what needs attention")
+    assert settle.split(" --reason")[0] in " ".join(shop.run("attention list -o table").split())
+    shop.run(dismiss + settle)
     assert len(shop.attention()) == 2
     run_script(f"set -o pipefail\n{in_bulk}", tmp_path, DATABASE_URL=shop.pipeline.database_url)
     shop.pipeline.run_until_idle()
     assert shop.attention() == []
 
 
-def test_an_order_is_corrected_and_refunded(shop, capsys):
+def test_orders_are_found_held_and_cancelled_and_stock_is_changed(shop):
+    shop.submit("WEB-2001", customer_id="c-79", email="grace@shop.example")
+    shop.submit("WEB-2003", not_before="2099-01-01")
+    _attention, by_email, order, stock = map(shop.run, ORDERS.blocks("sh")[0].splitlines())
+    assert ("WEB-2001" in by_email, "WEB-2003" in by_email) == (True, False)
+    assert ("OrderClosed" in order, "CUP-BLUE" in stock) == (True, True)
+    shop.run(*ORDERS.shell_blocks_under("Hold, release or cancel an order"))
+    assert shop.order("WEB-2003").outcome == "cancelled"
+    shop.run(*ORDERS.shell_blocks_under("Receive and adjust stock"))
+    assert shop.client.get_stock("CUP-BLUE").available == 100 - 3 + 100 - 2
+
+
+def test_an_order_is_corrected_and_refunded(shop):
     shop.pipeline.configure_services(soft_decline_share=1, soft_recovery_share=0)
     shop.submit("WEB-2003")
     shop.pipeline.configure_services(soft_decline_share=0)
@@ -183,9 +196,9 @@ def test_an_order_is_corrected_and_refunded(shop, capsys):
     assert (shop.order("WEB-2003").captured, shop.attention()) == (3500, [("WEB-2003", "undelivered")])
 
     shop.submit("WEB-2001")
-    exec("\n".join(ORDERS.blocks("python")), {})
-    shop.pipeline.run_until_idle()
-    assert ("too_late" in capsys.readouterr().out, shop.order("WEB-2001").refunded) == (True, 500)
+    [refund] = ORDERS.shell_blocks_under("Refund a payment")
+    shop.run(refund * 2)
+    assert shop.order("WEB-2001").refunded == 500
 
 
 def test_csv_files_change_stock_and_cancel_orders(shop):
@@ -193,6 +206,6 @@ def test_csv_files_change_stock_and_cancel_orders(shop):
     Path("in.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,10\n", encoding="utf-8")
     Path("count.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-3,broken\n", encoding="utf-8")
     Path("list.csv").write_text("order_id\nA-1\n", encoding="utf-8")
-    for start in ("stock receive --file", "stock adjust --file", "orders cancel --file") * 2:
-        shop.run(ORDERS.span(start))
+    [bulk_changes] = ORDERS.shell_blocks_under("Bulk changes from CSV")
+    shop.run(bulk_changes * 2)
     assert (shop.client.get_stock("TEA").available, shop.order("A-1").outcome) == (107, "cancelled")

@@ -31,7 +31,7 @@ USER_HEADER = "X-Forwarded-User"
 def dev(tmp_path_factory, module_database):
     """Start `dev` as the warehouse guide does. It includes the guides' `web` and `webhook-sender` processes."""
     directory, port = tmp_path_factory.mktemp("dev"), reserve_port()
-    setting, _program, *arguments = shlex.split(WAREHOUSE.blocks("sh")[-1])
+    setting, _program, *arguments = shlex.split(WAREHOUSE.blocks("sh")[0])
     environment = dict([setting.split("=")], DATABASE_URL=module_database, ORDERWRIGHT_WEB_USER_HEADER=USER_HEADER)
     program = Program(directory, environment)
     with program.running(*arguments, f"--port={port}", "--workers=1") as process:

@@ -20,7 +20,6 @@ PAGES = [
     for name in (
         "how-to/submit-orders",
         "reference/order-schema",
-        "how-to/manage-orders",
     )
 ]
 
@@ -44,6 +43,7 @@ def test_documented_commands_succeed_and_produce_the_documented_events(
             for title in ("Diagnose a problem", "Circuit breakers", "Dead letters", "Reconciliation"):
                 runner.run(*RUNBOOK.shell_blocks_under(title))
             output = runner.run_pages(*PAGES)
+        await_that(lambda: "OrderClosed" in runner.run("orderwright orders timeline WEB-2001"), within_s=60)
         recorded = {event["type"] for event in runner.json("orders", "timeline", "WEB-2001")}
         runner.run(stop)
     assert "WEB-2001" in output

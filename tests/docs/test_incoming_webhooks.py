@@ -12,7 +12,8 @@ from orderwright.infrastructure.gateways.stripe.client import VERSION
 from orderwright.infrastructure.gateways.stripe.webhook_events import EVENT_TYPES, parse_webhook
 from tests.docs.page import Page, run_script
 
-PAGE = Page("docs/how-to/incoming-webhooks.md")
+PAGE = Page("docs/how-to/external-services.md")
+STRIPE = Page("docs/how-to/stripe.md")
 
 
 def free_port() -> str:
@@ -25,7 +26,7 @@ def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -
     if not (shutil.which("openssl") and shutil.which("curl")):
         pytest.skip("openssl or curl is not installed")
     (start, send), port = PAGE.blocks("sh"), free_port()
-    start = start.splitlines()[-1]
+    start = start.strip()
     wait = "until curl -sf http://127.0.0.1:8080/healthz; do sleep 0.1; done"
     script = f"{start} &\n{wait}\n{send}\norderwright doctor || true".replace("8080", port)
     result = run_script(
@@ -42,7 +43,7 @@ def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -
 
 def test_every_documented_stripe_event_is_handled() -> None:
     documented = []
-    for row in re.findall(r"^- `[a-z_]+\..*", PAGE.text, re.MULTILINE):
+    for row in re.findall(r"^- `[a-z_]+\..*", STRIPE.text, re.MULTILINE):
         first, *suffixes = re.findall(r"`([\w.]+)`", row)
         documented += [first, *(first.rpartition(".")[0] + suffix for suffix in suffixes)]
     assert sorted(documented) == sorted(EVENT_TYPES)
@@ -51,4 +52,4 @@ def test_every_documented_stripe_event_is_handled() -> None:
         assert parse_webhook(
             b'{"id": "evt_1", "type": "%s", "data": {"object": %s}}' % (kind.encode(), stripe_object)
         ), kind
-    assert VERSION in PAGE.text
+    assert VERSION in STRIPE.text

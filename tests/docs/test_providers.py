@@ -20,9 +20,8 @@ from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
 
-EASYPOST, LABELS, EMAIL, STRIPE, TROUBLESHOOTING = (
-    Page(f"docs/how-to/{name}.md") for name in ("easypost", "shipping-labels", "email", "stripe", "troubleshooting")
-)
+LABELS, EMAIL, STRIPE = (Page(f"docs/how-to/{name}.md") for name in ("shipping-labels", "email", "stripe"))
+MONITORING = Page("docs/operations/monitoring.md")
 UPGRADE = Page("docs/operations/upgrade.md")
 
 
@@ -56,12 +55,11 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
     with closing(easypost.FakeEasyPost()) as carrier:
         settings = [
             f'easypost_url = "{carrier.url}"\nrisk_service = "none"\ngateway_url = "http://127.0.0.1:{reserve_port()}"\n',
-            *TROUBLESHOOTING.blocks("toml"),
-            *EASYPOST.blocks("toml"),
+            MONITORING.blocks("toml")[0],
             *LABELS.blocks("toml"),
         ]
         (tmp_path / "orderwright.toml").write_text("".join(settings).replace("/run/secrets/", ""), encoding="utf-8")
-        run(program, EASYPOST.span("orderwright services check"))
+        run(program, LABELS.span("orderwright services check"))
         run(program, EMAIL.span("orderwright settings set"))
         run(program, "stock receive MAIN TEA 1 --delivery D-1")
         paid = {"settled": [{"by": "Gift card", "amount": 500}], "payment": None}
@@ -69,7 +67,7 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
         with program.running("worker"), program.running("relay"), program.running("projector"):
             await_that(lambda: "SHIPPING_LABEL" in run(program, "attention list --json").out, interval_s=0.2)
             assert "needs the weight; the HS code of line 1" in run(program, "attention list --json").out
-            assert "WEB-2001" in run(program, TROUBLESHOOTING.span("orderwright alerts --once"), code=1).out
+            assert "WEB-2001" in run(program, MONITORING.span("orderwright alerts --once"), code=1).out
             run(program, *LABELS.blocks("sh"))
             await_that(lambda: orders_with(database, "LabelPurchased"))
             await_that(lambda: program.call("parcels", "shipped", "WEB-2001").code == 0, interval_s=0.2)
@@ -82,8 +80,9 @@ def test_a_shop_with_the_documented_settings_buys_a_label_and_sends_emails(tmp_p
 def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, database):
     port = str(reserve_port())
     _python, *arguments = shlex.split(STRIPE.blocks("sh")[0].replace("12111", port))
-    settings = {"PAYMENT_SERVICE": "stripe", "STRIPE_SECRET_KEY": SECRET_KEY, "STRIPE_URL": f"http://127.0.0.1:{port}"}
-    program = Program(tmp_path, {"DATABASE_URL": database, **{f"ORDERWRIGHT_{k}": v for k, v in settings.items()}})
+    (tmp_path / "stripe").write_text(SECRET_KEY, encoding="utf-8")
+    (tmp_path / "orderwright.toml").write_text(STRIPE.blocks("toml")[0].replace("/run/secrets/", ""), encoding="utf-8")
+    program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_STRIPE_URL": f"http://127.0.0.1:{port}"})
     with psycopg.connect(database) as connection:
         assert connection.execute(STRIPE.span("UPDATE installation")).rowcount == 1
     with Program(tmp_path, {}, command=[sys.executable]).running(*arguments):

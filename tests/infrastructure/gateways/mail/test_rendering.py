@@ -168,7 +168,7 @@ def test_template_problem_is_reported_with_file_and_line(
 
 
 def test_example_template_in_the_docs_renders(write_template: Write, tmp_path: Path) -> None:
-    text, html = re.findall(r"```(?:html)?\n((?:Subject:|{%).*?)```", MANUAL.read_text(encoding="utf-8"), re.DOTALL)
+    text, html = re.findall(r"```(?:text|html)\n((?:Subject:|{%).*?)```", MANUAL.read_text(encoding="utf-8"), re.DOTALL)
     write_template("en/refunded.txt", text)
     write_template("en/refunded.html", html)
     assert not problems(tmp_path)
