@@ -8,7 +8,8 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct, convert, structs, to_builtins
 
 from orderwright.application.api.context import Context
-from orderwright.application.api.operation import MAX_INTEGER, Id, Number
+from orderwright.application.api.operation import MAX_INTEGER, Id, Number, Operation
+from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.command import Command, StockBatchCommand, StockCommand
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
@@ -76,7 +77,12 @@ def operation_name(kind: type[Command]) -> str:
     return re.sub(r"(?<!^)(?=[A-Z])", "_", kind.__name__).lower()
 
 
-def command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
+def command_operation(kind: type[Command], path: str, scope: Scope) -> Operation:
+    """Return the POST operation that executes this command."""
+    return Operation("POST", path, scope, _command_function(kind))
+
+
+def _command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
     """Return the function of the operation that executes this command."""
     fields = dict(inspect.signature(kind).parameters)
     if kind is RefundOrder:  # without a default value, an explicit false differs from an omitted field

@@ -5,7 +5,8 @@ from dataclasses import replace
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import DeadLetter, Page
-from orderwright.application.api.operation import Id, Number, stored_id
+from orderwright.application.api.operation import Id, Number, Operation, stored_id
+from orderwright.application.api.scopes import Scope
 from orderwright.application.dead_letters.action_types import Operator, Outcome
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
@@ -99,3 +100,13 @@ def _model(record: DeadLetterRecord) -> DeadLetter:
         error=record.reason,
         failed_at=record.died_at,
     )
+
+
+OPERATIONS = (
+    Operation("GET", "/dead-letters", Scope.READ, list_dead_letters),
+    Operation("GET", "/dead-letters/{dead_letter_id}", Scope.READ, get_dead_letter),
+    Operation("POST", "/dead-letters/{dead_letter_id}/retry", Scope.DEAD_LETTERS, retry_dead_letter),
+    Operation("POST", "/dead-letters/{dead_letter_id}/discard", Scope.DEAD_LETTERS, discard_dead_letter),
+    Operation("POST", "/dead-letters/{dead_letter_id}/restore", Scope.DEAD_LETTERS, restore_dead_letter),
+    Operation("POST", "/dead-letters/{dead_letter_id}/resolve", Scope.DEAD_LETTERS, resolve_dead_letter),
+)

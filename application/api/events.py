@@ -6,7 +6,8 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct, convert, json
 
 from orderwright.application.api.context import Context
-from orderwright.application.api.operation import MAX_INTEGER, Id, stored_id
+from orderwright.application.api.operation import MAX_INTEGER, Id, Operation, stored_id
+from orderwright.application.api.scopes import Scope
 from orderwright.application.feed.envelope import Envelope, from_recorded
 from orderwright.application.feed.reader import read_pages, type_names
 from orderwright.application.ports.event_feed import EventFilter, FeedPage
@@ -57,3 +58,6 @@ def list_events(
     page = next(read_pages(feed, matching, after=after), FeedPage((), after))
     items = convert([from_recorded(recorded).to_dict() for recorded in page.events], tuple[FeedEvent, ...])
     return EventPage(items=items, position=page.position, head=feed.head())
+
+
+OPERATIONS = (Operation("GET", "/events", Scope.READ, list_events),)

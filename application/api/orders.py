@@ -1,22 +1,32 @@
-"""API operations that get and list orders and parcels.
+"""API operations that get, list and change orders and their payments.
 
 List operations find the matching order IDs in a read model, then load each order from the event store.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta
 
+from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import Order, Page, Parcel
-from orderwright.application.api.operation import Id, Number, stored_id
+from orderwright.application.api.models import Order, Page
+from orderwright.application.api.operation import Id, Number, Operation, stored_id
 from orderwright.application.api.order_response import ORDER_STATUSES, build_order
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands.command import check_warehouse
+from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.flag_shop_change import FlagShopChange
+from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.commands.payments import (
+    ChangePaymentToken,
+    CollectPayment,
+    RecordRefundBounced,
+    RefundOrder,
+    WithdrawRefund,
+)
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.query_interface import OrderFilter
@@ -40,7 +50,7 @@ Time = Annotated[datetime, Meta(tz=True)]
 
 def get_order(context: Context, *, order_id: Id, personal_data: bool = False) -> Order:
     """Get an order. The result includes every change that was stored before the request."""
-    for order in _load(context, [stored_id(order_id, "order_id")], personal_data=personal_data).values():
+    for order in load_orders(context, [stored_id(order_id, "order_id")], personal_data=personal_data).values():
         return order
     raise NotFound(f"there is no order {order_id}")
 
@@ -81,38 +91,11 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     return paginator.page(
         context.backend.models.on_primary().page(criteria, limit=limit + 1, before=before),
         lambda row: row.summary.placed_position,
-        lambda rows: _load(context, [row.summary.order_id for row in rows], personal_data=personal_data).values(),
+        lambda rows: load_orders(context, [row.summary.order_id for row in rows], personal_data=personal_data).values(),
     )
 
 
-def get_parcel(context: Context, *, order_id: Id, number: Number) -> Parcel:
-    """Get one parcel of an order."""
-    for parcel in get_order(context, order_id=order_id).parcels:
-        if parcel.number == number:
-            return parcel
-    raise NotFound(f"order {order_id} has no parcel {number}")
-
-
-def list_parcels(
-    context: Context, *, warehouse: Id | None = None, limit: Limit = 50, cursor: Cursor | None = None
-) -> Page[Parcel]:
-    """List the parcels that wait to be picked, oldest first. Omits orders that are on hold or being cancelled."""
-
-    def still_waiting(rows: Sequence[tuple[str, int, int]]) -> Iterator[Parcel]:
-        orders = _load(context, [row[0] for row in rows], personal_data=False)
-        for order_id, number, _ in rows:
-            if (order := orders[order_id]).status not in {"held", "cancelling"}:
-                yield from (item for item in order.parcels if item.number == number and item.status == "picking")
-
-    if warehouse:
-        check_warehouse(warehouse)
-    paginator = Paginator(limit, "parcels", warehouse)
-    after = paginator.start(cursor, tuple[Number, Number]) or (0, 0)
-    rows = context.backend.models.on_primary().picking(warehouse=warehouse, after=after, limit=limit + 1)
-    return paginator.page(rows, lambda row: (row[2], row[1]), still_waiting)
-
-
-def _load(context: Context, ids: Sequence[str], *, personal_data: bool) -> dict[str, Order]:
+def load_orders(context: Context, ids: Sequence[str], *, personal_data: bool) -> dict[str, Order]:
     """Return the existing orders by stored ID, in the sequence of `ids`."""
     backend, keys = context.backend, None
     events = defaultdict[str, list[RecordedEvent]](list)
@@ -123,3 +106,23 @@ def _load(context: Context, ids: Sequence[str], *, personal_data: bool) -> dict[
         keys.fetch(history[0].event.person.owner for history in events.values())
         backend.log_data_access(context.actor, [f"order {decode_id(name)}" for name in events])
     return {name: build_order(events[name], backend.tracking_url, keys) for name in ids if name in events}
+
+
+QUERIES = (
+    Operation("GET", "/orders", Scope.READ, list_orders),
+    Operation("GET", "/orders/{order_id}", Scope.READ, get_order),
+)
+COMMANDS = (
+    command_operation(CancelOrder, "/orders/{order_id}/cancel", Scope.ORDERS),
+    command_operation(HoldOrder, "/orders/{order_id}/hold", Scope.ORDERS),
+    command_operation(ReleaseOrder, "/orders/{order_id}/release", Scope.ORDERS),
+    command_operation(ChangeAddress, "/orders/{order_id}/change-address", Scope.ORDERS),
+    command_operation(FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
+    command_operation(DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
+    command_operation(RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
+    command_operation(WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
+    command_operation(RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
+    command_operation(ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
+    command_operation(CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
+    command_operation(SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
+)

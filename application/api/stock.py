@@ -1,15 +1,18 @@
-"""API operations that read stock levels."""
+"""API operations that read and change stock levels."""
 
 from collections.abc import Sequence
 from typing import Annotated
 
 import msgspec
 
+from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import Page, Stock, StockLevel
-from orderwright.application.api.operation import Id, stored_id
+from orderwright.application.api.operation import Id, Operation, stored_id
+from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.command import check_warehouse
+from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.projections.query_interface import StockRow
 from orderwright.application.queries.stock import StockQuery
 from orderwright.domain.id_encoding import encode_id
@@ -41,3 +44,14 @@ def list_stock(
 
 def _levels(rows: Sequence[StockRow]) -> tuple[StockLevel, ...]:
     return msgspec.convert(rows, tuple[StockLevel, ...], from_attributes=True)
+
+
+QUERIES = (
+    Operation("GET", "/stock", Scope.READ, list_stock),
+    Operation("GET", "/stock/{sku}", Scope.READ, get_stock),
+)
+COMMANDS = (
+    command_operation(ReceiveStock, "/stock/{sku}/receive", Scope.WAREHOUSE),
+    command_operation(AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),
+    command_operation(ReceiveDelivery, "/stock-deliveries", Scope.WAREHOUSE),
+)

@@ -6,6 +6,8 @@ from typing import Annotated, Literal
 from msgspec import Meta, Raw, Struct
 
 from orderwright.application.api.context import Context
+from orderwright.application.api.operation import Operation
+from orderwright.application.api.scopes import Scope
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
 
@@ -68,3 +70,9 @@ def _result(outcome: Outcome) -> SubmitResult:
             order_id=order_id, status="conflict" if outcome.is_known else "refused", errors=outcome.errors
         )
     return SubmitResult(order_id=order_id, status="accepted" if isinstance(outcome, Accepted) else "already_known")
+
+
+OPERATIONS = (
+    Operation("POST", "/orders", Scope.SUBMIT, submit_order),
+    Operation("POST", "/order-batches", Scope.SUBMIT, submit_orders),
+)

@@ -8,7 +8,7 @@ from datetime import datetime
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
-from orderwright.application.api import events, orders, printing, returns, stock, submission
+from orderwright.application.api import events, orders, returns, shipping, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
 from orderwright.application.api.models import Order, Page, Stock
@@ -264,7 +264,7 @@ class Client:
             The file. Check `skipped` for the parcels that it does not contain.
         """
         return self._call(
-            printing.print_labels,
+            shipping.print_labels,
             order_id=list(order_ids),
             parcel=list(parcels),
             pick_list=pick_list,
@@ -286,7 +286,7 @@ class Client:
             The file. Check `skipped` for the parcels that it does not contain.
         """
         return self._call(
-            printing.print_slips,
+            shipping.print_slips,
             order_id=list(order_ids),
             parcel=list(parcels),
             pick_list=pick_list,

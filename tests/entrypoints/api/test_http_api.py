@@ -25,7 +25,7 @@ PRIVATE = "customer@example.com"
 
 def test_every_public_command_has_an_operation():
     public = [kind for _, kind in inspect.getmembers(commands, inspect.isclass) if issubclass(kind, commands.Command)]
-    assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), "add it to application/api/routes.py"
+    assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), "add it to its feature in application/api/"
 
 
 def test_a_search_by_email_address_needs_the_personal_data_scope_and_is_logged(api, module_database):

@@ -1,0 +1,97 @@
+"""API operations for parcels, shipping labels and packing slips.
+
+Labels and slips contain customers' addresses, so each download is logged and the API must not keep a copy. The API
+stores POST responses to support idempotent retries. Downloads therefore use GET.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from orderwright.application.api.commands import command_operation
+from orderwright.application.api.context import Context
+from orderwright.application.api.cursors import Cursor, Limit, Paginator
+from orderwright.application.api.models import Document, Page, Parcel
+from orderwright.application.api.operation import Id, Number, Operation
+from orderwright.application.api.orders import get_order, load_orders
+from orderwright.application.api.scopes import Scope
+from orderwright.application.commands.command import check_warehouse
+from orderwright.application.shipping import commands
+from orderwright.application.shipping.batch_types import PrintBatch, Selection
+from orderwright.domain.errors import NotFound
+
+
+def get_parcel(context: Context, *, order_id: Id, number: Number) -> Parcel:
+    """Get one parcel of an order."""
+    for parcel in get_order(context, order_id=order_id).parcels:
+        if parcel.number == number:
+            return parcel
+    raise NotFound(f"order {order_id} has no parcel {number}")
+
+
+def list_parcels(
+    context: Context, *, warehouse: Id | None = None, limit: Limit = 50, cursor: Cursor | None = None
+) -> Page[Parcel]:
+    """List the parcels that wait to be picked, oldest first. Omits orders that are on hold or being cancelled."""
+
+    def still_waiting(rows: Sequence[tuple[str, int, int]]) -> Iterator[Parcel]:
+        orders = load_orders(context, [row[0] for row in rows], personal_data=False)
+        for order_id, number, _ in rows:
+            if (order := orders[order_id]).status not in {"held", "cancelling"}:
+                yield from (item for item in order.parcels if item.number == number and item.status == "picking")
+
+    if warehouse:
+        check_warehouse(warehouse)
+    paginator = Paginator(limit, "parcels", warehouse)
+    after = paginator.start(cursor, tuple[Number, Number]) or (0, 0)
+    rows = context.backend.models.on_primary().picking(warehouse=warehouse, after=after, limit=limit + 1)
+    return paginator.page(rows, lambda row: (row[2], row[1]), still_waiting)
+
+
+def get_parcel_label(context: Context, *, order_id: Id, number: Number) -> Document:
+    """Download a parcel's shipping label in the carrier's format, such as PDF, PNG or ZPL."""
+    order_id = get_parcel(context, order_id=order_id, number=number).order_id
+    label = context.backend.labels().of_parcel(order_id, number)
+    context.backend.log_data_access(context.actor, [f"label of parcel {number} of order {order_id}"])
+    return Document(label.content, label.media_type)
+
+
+def print_labels(
+    context: Context,
+    *,
+    order_id: tuple[Id, ...] = (),
+    parcel: tuple[str, ...] = (),
+    pick_list: bool = False,
+    warehouse: Id | None = None,
+) -> PrintBatch:
+    """Get one file with the shipping labels of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
+    selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
+    return context.backend.print_batches().labels(selection, actor=context.actor)
+
+
+def print_slips(
+    context: Context,
+    *,
+    order_id: tuple[Id, ...] = (),
+    parcel: tuple[str, ...] = (),
+    pick_list: bool = False,
+    warehouse: Id | None = None,
+) -> PrintBatch:
+    """Get one HTML file with the packing slips of orders, of parcels (`ORDER/NUMBER`) or of the pick list."""
+    selection = Selection(orders=order_id, parcels=parcel, pick_list=pick_list, warehouse=warehouse)
+    return context.backend.print_batches().slips(selection, actor=context.actor)
+
+
+QUERIES = (
+    Operation("GET", "/orders/{order_id}/parcels/{number}", Scope.READ, get_parcel),
+    Operation("GET", "/orders/{order_id}/parcels/{number}/label", Scope.PERSONAL_DATA, get_parcel_label),
+    Operation("GET", "/parcels", Scope.READ, list_parcels),
+    Operation("GET", "/labels", Scope.PERSONAL_DATA, print_labels),
+    Operation("GET", "/packing-slips", Scope.PERSONAL_DATA, print_slips),
+)
+COMMANDS = (
+    command_operation(commands.ShipParcel, "/orders/{order_id}/ship", Scope.WAREHOUSE),
+    command_operation(commands.ReportShortPick, "/orders/{order_id}/report-short-pick", Scope.WAREHOUSE),
+    command_operation(commands.MarkReadyForPickup, "/orders/{order_id}/mark-ready-for-pickup", Scope.WAREHOUSE),
+    command_operation(commands.MarkCollected, "/orders/{order_id}/mark-collected", Scope.WAREHOUSE),
+    command_operation(commands.SetParcelDetails, "/orders/{order_id}/set-parcel-details", Scope.WAREHOUSE),
+    command_operation(commands.RecordDelivery, "/orders/{order_id}/record-delivery", Scope.WAREHOUSE),
+)
