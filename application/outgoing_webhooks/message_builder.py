@@ -11,7 +11,7 @@ import msgspec
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.feed.envelope import from_recorded
-from orderwright.application.outgoing_webhooks.event_types import EventType
+from orderwright.application.outgoing_webhooks.events.base import EventType
 from orderwright.application.ports.outgoing_webhooks import Message
 from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
 from orderwright.application.returns.queries import replacement_links

@@ -4,8 +4,8 @@ from typing import get_args, get_type_hints
 
 from msgspec.structs import fields
 
-from orderwright.application.outgoing_webhooks.event_types import EVENT_TYPES, EventType
-from orderwright.application.outgoing_webhooks.payload_schemas import Line
+from orderwright.application.outgoing_webhooks.event_types import EVENT_TYPES
+from orderwright.application.outgoing_webhooks.events.base import EventType, Line
 from tools.reference.markdown import prose, table, type_name
 
 

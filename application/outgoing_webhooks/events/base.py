@@ -1,0 +1,57 @@
+"""The declaration of a webhook event type, and the payload parts that several features share."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from msgspec import Struct
+
+from orderwright.application.feed.envelope import Envelope
+from orderwright.domain.event import Event
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.manual_responses import MANUAL
+from orderwright.domain.values import Units
+
+
+@dataclass(frozen=True, slots=True)
+class EventType:
+    """A webhook event type.
+
+    `build` receives one of the `sources` and the `OrderView` just after it, or the current `Stock` for a stock event.
+    For speed, the view covers only the order's main stream and the event's own stream. `build` returns the payload, or
+    None to send nothing. The reference documentation is generated from its return annotation.
+    """
+
+    name: str
+    description: str
+    sources: tuple[type[Event], ...]
+    build: Callable[[Envelope[Any], Any], Struct | None]
+
+
+class Line(Struct, frozen=True):
+    """Units of one order line. `line` counts from 1, and `line_id` is the shop's own ID, if it submitted one."""
+
+    line: int
+    line_id: str | None
+    sku: str
+    quantity: int
+
+
+class OrderPayload(Struct, frozen=True, kw_only=True):
+    """The base of all payloads about an order. `MessageBuilder` sets `original_order_id` for a replacement order."""
+
+    original_order_id: str | None = None
+
+
+def payload_lines(units: Iterable[Units], view: OrderView) -> list[Line]:
+    lines = {line.number: line for line in view.order.placed.lines} if view.order.placed else {}
+    return [
+        Line(unit.line, lines[unit.line].line_id or None, decode_id(lines[unit.line].sku), unit.quantity)
+        for unit in units
+    ]
+
+
+def carrier_name(name: str | None) -> str | None:
+    """Omit the placeholder that is stored when an operator confirms a label purchase."""
+    return name if name and name != MANUAL else None

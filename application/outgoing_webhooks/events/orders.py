@@ -1,0 +1,72 @@
+"""The outgoing webhook events about orders. The package docstring states the rules for payloads."""
+
+from orderwright.application.feed.envelope import Envelope
+from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
+from orderwright.domain import order
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import OrderView
+
+
+class AcceptedOrder(OrderPayload, frozen=True):
+    """`total` is in minor units."""
+
+    order_id: str
+    total: int
+    currency: str
+    lines: list[Line]
+
+
+class OrderHold(OrderPayload, frozen=True):
+    """`reason` is a `HoldReason` value. `holds` lists the reasons of all holds that the order has after this event."""
+
+    order_id: str
+    reason: str
+    holds: list[str]
+
+
+class Cancellation(OrderPayload, frozen=True):
+    """`reason` is a `CancelReason` value. `partial` is true if the order still has units that are not cancelled."""
+
+    order_id: str
+    reason: str
+    lines: list[Line]
+    partial: bool
+
+
+class ClosedOrder(OrderPayload, frozen=True):
+    """`outcome` is `delivered`, `partially_delivered`, `undelivered` or `cancelled`."""
+
+    order_id: str
+    outcome: str
+
+
+def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> AcceptedOrder:
+    placed = envelope.event
+    lines = [Line(line.number, line.line_id or None, line.sku, line.quantity) for line in placed.lines]
+    return AcceptedOrder(placed.order_id, placed.total.amount, placed.total.currency, lines)
+
+
+def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: OrderView) -> OrderHold:
+    return OrderHold(decode_id(view.order_id), envelope.event.reason, sorted(view.order.holds))
+
+
+def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Cancellation | None:
+    if not (envelope.event.units and view.order.placed):
+        return None
+    ordered = sum(line.quantity for line in view.order.placed.lines)
+    partial = sum(unit.quantity for unit in view.order.cancelled) < ordered
+    lines = payload_lines(envelope.event.units, view)
+    return Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
+
+
+def _closed(envelope: Envelope[order.OrderClosed], view: OrderView) -> ClosedOrder:
+    return ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
+
+
+EVENT_TYPES = (
+    EventType("order.accepted", "An order was validated and stored.", (order.OrderPlaced,), _accepted),
+    EventType("order.held", "An order was put on hold.", (order.HoldPlaced,), _hold),
+    EventType("order.released", "One hold of an order was released.", (order.HoldReleased,), _hold),
+    EventType("order.cancelled", "Some or all units were cancelled.", (order.LinesCancelled,), _cancelled),
+    EventType("order.closed", "An order is complete. Refunds can still follow.", (order.OrderClosed,), _closed),
+)

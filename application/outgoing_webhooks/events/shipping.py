@@ -1,0 +1,74 @@
+"""The outgoing webhook events about parcels. The package docstring states the rules for payloads."""
+
+from typing import Any
+
+from orderwright.application.feed.envelope import Envelope
+from orderwright.application.outgoing_webhooks.events.base import (
+    EventType,
+    Line,
+    OrderPayload,
+    carrier_name,
+    payload_lines,
+)
+from orderwright.domain import fulfillment
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import OrderView
+
+
+class Parcel(OrderPayload, frozen=True):
+    """`parcel` counts from 1. Digital goods have no warehouse. A parcel without tracking has no carrier or number."""
+
+    order_id: str
+    parcel: int
+    warehouse: str | None
+    carrier: str | None
+    tracking_number: str | None
+    lines: list[Line]
+
+
+def _parcel(envelope: Envelope[Any], view: OrderView) -> Parcel:
+    number = envelope.parcel or 0
+    parcel = view.fulfillments[number]
+    if isinstance(envelope.event, fulfillment.SentAnyway):
+        parcel = parcel.as_reported(envelope.event)
+    carrier, tracking = (parcel.carrier, parcel.tracking) if parcel.is_numbered else (None, None)
+    return Parcel(
+        order_id=decode_id(view.order_id),
+        parcel=number,
+        warehouse=(parcel.created.warehouse or None) if parcel.created else None,
+        carrier=carrier_name(carrier),
+        tracking_number=tracking or None,
+        lines=payload_lines(parcel.units, view),
+    )
+
+
+def _lost(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> Parcel | None:
+    return _parcel(envelope, view) if envelope.event.fate == "lost" else None
+
+
+def _returned_to_sender(envelope: Envelope[fulfillment.Undelivered], view: OrderView) -> Parcel | None:
+    return _parcel(envelope, view) if envelope.event.fate == "returned" else None
+
+
+EVENT_TYPES = (
+    EventType("parcel.ready_for_pickup", "A store pickup can be collected.", (fulfillment.ReadyForPickup,), _parcel),
+    EventType(
+        "parcel.shipped",
+        "A parcel left the warehouse or was collected, or digital goods were released.",
+        (fulfillment.HandedOver, fulfillment.SentAnyway),
+        _parcel,
+    ),
+    EventType(
+        "parcel.delivered",
+        "A parcel was delivered. An untracked parcel counts as delivered after a configured time.",
+        (fulfillment.Delivered,),
+        _parcel,
+    ),
+    EventType("parcel.lost", "A parcel was lost in transit.", (fulfillment.Undelivered,), _lost),
+    EventType(
+        "parcel.returned_to_sender",
+        "The carrier could not deliver a parcel and sent it back.",
+        (fulfillment.Undelivered,),
+        _returned_to_sender,
+    ),
+)
