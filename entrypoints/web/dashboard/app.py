@@ -19,7 +19,8 @@ from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder
-from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP, Route
+from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP
 from orderwright.entrypoints.web.legacy_urls import current_parameters, current_path
 
 if TYPE_CHECKING:

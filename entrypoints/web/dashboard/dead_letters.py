@@ -2,7 +2,10 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import datetime
 from enum import StrEnum
+
+from werkzeug import Request
 
 from orderwright.application.dead_letters import Outcome, parse_filter
 from orderwright.application.dead_letters.action_types import Operator
@@ -12,11 +15,15 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.display_text import STEPS
-from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import choice, required_reason
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
 PAGE_SIZE = 25
 MAX_BODY_BYTES = 4_000
+FIRST_BATCH_SIZE, MAX_BATCH_SIZE = 10, 100
+MAX_FAILURES_SHOWN = 20
 
 
 class BulkOperation(StrEnum):
@@ -169,3 +176,89 @@ def _redirect_or_raise(outcome: Outcome) -> Redirect:
     return Redirect(
         f"Dead letter {outcome.letter}: {outcome.message}", "dead_letter", {"dead_letter_id": outcome.letter}
     )
+
+
+def process_batch(context: RequestContext) -> Page:
+    """Retry, discard or restore one batch of matching dead letters. The first request must confirm their number.
+
+    Each response contains an HTML form that requests the next batch. The form's fields store the progress, so the
+    server keeps no state. The operator can stop after any batch. The first batches are small, so that the operator
+    notices failures before many dead letters are affected. The bulk action includes only dead letters that existed when
+    it started.
+    """
+    form, manager = context.request.form, context.services.dead_letters
+    operation, actor, text = choice(context.request, "operation", BulkOperation), operator(context), form.get("q", "")
+    until = _until(context.request) or context.services.runtime.queries.now()
+    criteria = parse_filter(text, now=until, zone=context.services.runtime.settings.zone)
+    if operation not in bulk_operations(criteria):
+        raise CommandRefused(
+            f"cannot {operation} dead letters in this state: to be retried or discarded, a dead letter must be open; "
+            "to be restored, it must have been discarded"
+        )
+    matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
+    total = _number(context.request, "total")
+    if "until" not in form:
+        total = manager.count(matching)
+        if _number(context.request, "count") != total:
+            raise CommandRefused(
+                f"the count that you entered is wrong: {total} dead letters match the filter now, so enter {total} "
+                "to confirm",
+                field="count",
+            )
+    previous = {name: _number(context.request, name) for name in ("done", "not_done")}
+    limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
+    batch = manager.page(matching, after=_number(context.request, "after"), limit=limit)
+    apply = {
+        BulkOperation.RETRY: manager.retry,
+        BulkOperation.DISCARD: manager.discard,
+        BulkOperation.RESTORE: manager.restore,
+    }[operation]
+    outcomes = apply([record.id for record in batch], actor) if batch else []
+    failures = [outcome for outcome in outcomes if not outcome.done]
+    progress = {
+        "done": previous["done"] + len(outcomes) - len(failures),
+        "not_done": previous["not_done"] + len(failures),
+    }
+    data = {
+        "operation": operation,
+        "q": text,
+        "note": form.get("note", ""),
+        "until": until.isoformat(),
+        "after": batch[-1].id if batch else 0,
+        "total": total,
+        **progress,
+        "failures": failures[:MAX_FAILURES_SHOWN],
+        "is_finished": len(batch) < limit or sum(progress.values()) >= total,
+    }
+    return Page("dead_letters_bulk.html", data)
+
+
+def _until(request: Request) -> datetime | None:
+    """Return the start time of the bulk operation, or None on its first request."""
+    if "until" not in request.form:
+        return None
+    try:
+        until = datetime.fromisoformat(request.form["until"])
+    except ValueError:
+        until = None
+    if until is None or until.tzinfo is None:
+        raise CommandRefused("the submitted form is incomplete: start again from the dead letter list")
+    return until
+
+
+def _number(request: Request, name: str) -> int:
+    text = request.form.get(name, "0").strip()
+    if not (text.isascii() and text.isdecimal() and len(text) <= 15):
+        raise CommandRefused("must be a number", field=name)
+    return int(text)
+
+
+ROUTES = (
+    Route("/dead-letters", "dead_letters", Role.LOOK, index),
+    Route("/dead-letters", "dead_letters_bulk", Role.ADMINISTER, process_batch, "POST", index),
+    Route("/dead-letter/<int:dead_letter_id>", "dead_letter", Role.LOOK, show),
+    *action_routes("/retry/<int:dead_letter_id>", "retry", retry, decision_form),
+    *action_routes("/discard/<int:dead_letter_id>", "discard", discard, decision_form),
+    *action_routes("/restore/<int:dead_letter_id>", "restore", restore, decision_form),
+    *action_routes("/resolve/<int:dead_letter_id>", "resolve", resolve, decision_form),
+)

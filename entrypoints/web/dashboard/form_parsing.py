@@ -39,7 +39,7 @@ def choice(request: Request, name: str, kind: type[E]) -> E:
     return one_of(kind, request.form.get(name, ""), name)
 
 
-def number(request: Request, name: str, *, maximum: int) -> int:
+def whole_number(request: Request, name: str, *, maximum: int) -> int:
     """Parse a whole number. An empty field is 0."""
     text = request.form.get(name, "").strip() or "0"
     if not _UNITS.fullmatch(text) or int(text) > maximum:

@@ -9,8 +9,10 @@ from orderwright.application.queries.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.order_problems import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
-from orderwright.entrypoints.web.dashboard.order_actions import confirm_on_order
+from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
 PAGE_SIZE = 50
 
@@ -55,3 +57,10 @@ def _item(context: RequestContext, order_id: str) -> Item | None:
     key = context.request.form.get("item") or context.query_param("item")
     order = context.services.runtime.queries.order_detail.get(parse_id(order_id))
     return next((item for item in order.attention if item.key == key), None)
+
+
+ROUTES = (
+    Route("/attention", "attention", Role.LOOK, index),
+    *action_routes("/dismiss/<key:order_id>", "dismiss", dismiss, item_form),
+    *action_routes("/settle/<key:order_id>", "settle", settle, item_form),
+)

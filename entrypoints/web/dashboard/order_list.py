@@ -1,5 +1,10 @@
-"""The dashboard page that lists orders. It has the same filters as the `orderwright orders list` command."""
+"""The dashboard's order list, which has the same filters as `orderwright orders list`, and its search box.
 
+A search term may be a customer's email address. The search form therefore uses POST, which keeps the term out of URLs
+and logs.
+"""
+
+from contextlib import suppress
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
 
@@ -16,14 +21,18 @@ from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.web.dashboard.display_text import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.reports import csv_download
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
 
 PAGE_SIZE = 50
 MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
+MAX_PSEUDONYMS = 40
+"""Limit per email address. A guest has a separate pseudonym for each order."""
+MAX_EMAIL_LENGTH = 320
 
 
 def index(context: RequestContext) -> Page:
@@ -105,3 +114,55 @@ def _one_of(context: RequestContext, name: str) -> str | None:
             f"unknown {name} {value[:40]!a}; choose one of the values that this filter offers", field=name
         )
     return value
+
+
+def search(context: RequestContext) -> Redirect:
+    """Try the text as a slip's barcode, an order ID, a SKU, an order ID prefix and an email address, in that order."""
+    text = context.request.form.get("search", "").strip()
+    if not text:
+        return Redirect("", "orders")
+    if parcel := context.services.runtime.queries.pick_list.scan(text):
+        return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
+    for spelling in dict.fromkeys((text, text.upper(), text.removeprefix("#"))):
+        with suppress(CommandRefused):  # not a valid ID
+            if found := _by_id(context, spelling):
+                return found
+    if "@" not in text:
+        return Redirect("No order ID or SKU matches your search.", "orders", is_warning=True)
+    if not context.has_role(Role.OPERATE):
+        return Redirect("Searching by email address requires the operate role.", "orders", is_warning=True)
+    return _by_email(context, text)
+
+
+def find(context: RequestContext) -> Redirect:
+    """Find orders by email address only."""
+    return _by_email(context, context.request.form.get("email", "").strip())
+
+
+def _by_id(context: RequestContext, text: str) -> Redirect | None:
+    queries, encoded = context.services.runtime.queries, parse_id(text)
+    if queries.event_log.read_orders([encoded]):
+        return Redirect("", "order", {"order_id": text})
+    for name, criteria in (("sku", OrderFilter(sku=encoded)), ("id_prefix", OrderFilter(prefix=encoded))):
+        if list(queries.orders.find(criteria, limit=1)):
+            return Redirect("", "orders", {name: text})
+    return Redirect("", "stock", {"sku": text}) if queries.stock.levels(sku=encoded, limit=1) else None
+
+
+def _by_email(context: RequestContext, email: str) -> Redirect:
+    """The result reveals who is a customer, so the search is recorded in the access log."""
+    if not email or len(email) > MAX_EMAIL_LENGTH:
+        raise CommandRefused("must be a complete email address", field="email")
+    context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
+    pseudonyms = context.services.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
+    if not pseudonyms:
+        return Redirect("No orders found for this email address.", "orders", is_warning=True)
+    return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
+
+
+ROUTES = (
+    Route("/orders", "orders", Role.LOOK, index),
+    Route("/orders.csv", "export", Role.LOOK, export),
+    Route("/search", "search", Role.LOOK, search, "POST"),
+    Route("/find", "find", Role.OPERATE, find, "POST"),
+)

@@ -4,6 +4,8 @@ from typing import get_args
 
 from orderwright.application.ports.outgoing_webhooks import DeliveryState
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
 
 MAX_DELIVERIES = 100
 STATES = get_args(DeliveryState)
@@ -37,3 +39,10 @@ def set_enabled(context: RequestContext, number: int) -> Redirect:
     enabled = context.request.form.get("enabled") == "yes"
     context.services.runtime.outgoing_webhooks.manager().set_enabled(number, enabled=enabled, actor=context.user.actor)
     return Redirect(f"Endpoint {number} is {'enabled' if enabled else 'disabled'}.", "outgoing_webhooks")
+
+
+ROUTES = (
+    Route("/outgoing-webhooks", "outgoing_webhooks", Role.OPERATE, index),
+    Route("/outgoing-webhooks/resend/<int:number>", "webhook_resend", Role.OPERATE, resend, "POST"),
+    Route("/outgoing-webhooks/<int:number>", "webhook_enabled", Role.ADMINISTER, set_enabled, "POST"),
+)

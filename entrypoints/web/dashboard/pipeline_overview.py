@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 
 from orderwright.application.projections.query_interface import Rate
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
 
 MINUTES = 60
 HEIGHT = 20.0
@@ -85,3 +87,6 @@ def _charts(rates: Sequence[Rate], now: datetime) -> list[Chart]:
         chart("Orders closed or cancelled", closed, y_max),
         chart("New dead letters", dead_lettered, max(dead_lettered)),
     ]
+
+
+ROUTES = (Route("/pipeline", "pipeline", Role.LOOK, show),)

@@ -12,6 +12,8 @@ from orderwright.application.reports.period import Period
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
 
 
 def index(context: RequestContext) -> Page | Response:
@@ -35,3 +37,6 @@ def csv_download(filename: str, columns: Sequence[str], rows: Iterable[Iterable[
     first = BOM_UTF8 + next(chunks)  # read now, so that an early failure produces an error page
     headers = {"Content-Disposition": f"attachment; filename={filename}"}
     return Response(chain([first], chunks), mimetype="text/csv", headers=headers)
+
+
+ROUTES = (Route("/reports", "reports", Role.LOOK, index),)

@@ -14,6 +14,8 @@ from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
 from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
 
 MAX_LOG_ENTRIES = 200
 
@@ -89,3 +91,12 @@ def users_and_audit_log(context: RequestContext) -> Page:
 def export_audit_log(context: RequestContext) -> Response:
     """Download the whole audit log as CSV."""
     return csv_download("audit-log.csv", AuditRecord._fields, context.services.runtime.queries.audit_log.export())
+
+
+ROUTES = (
+    Route("/settings", "settings", Role.LOOK, settings),
+    Route("/setting", "setting_form", Role.ADMINISTER, setting_form),
+    Route("/setting", "setting", Role.ADMINISTER, change_setting, "POST", setting_form),
+    Route("/users", "users", Role.ADMINISTER, users_and_audit_log),
+    Route("/audit-log.csv", "export_audit_log", Role.ADMINISTER, export_audit_log),
+)

@@ -3,8 +3,10 @@
 from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.form_parsing import number, parse_id, required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason, whole_number
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
 PAGE_SIZE = 100
 MAX_QUANTITY = 999_999_999
@@ -56,7 +58,7 @@ def _configured_warehouses(context: RequestContext) -> list[str]:
 
 
 def _item(context: RequestContext) -> tuple[str, str, int]:
-    form, quantity = context.request.form, number(context.request, "quantity", maximum=MAX_QUANTITY)
+    form, quantity = context.request.form, whole_number(context.request, "quantity", maximum=MAX_QUANTITY)
     if not quantity:
         raise CommandRefused("must be at least 1", field="quantity")
     return form.get("warehouse", ""), form.get("sku", "").strip(), quantity
@@ -69,3 +71,10 @@ def _confirm(context: RequestContext, command: ReceiveStock | AdjustStock, subje
     if warehouse not in _configured_warehouses(context):
         warning += f" {warehouse} is not a configured warehouse, so no order ships from it."
     return confirm_command(context, command, Redirect(success, "stock", {"sku": sku}), subject=subject, warning=warning)
+
+
+ROUTES = (
+    Route("/stock", "stock", Role.LOOK, index),
+    *action_routes("/stock/receive", "receive", receive, change_form),
+    *action_routes("/stock/adjust", "adjust", adjust, change_form),
+)

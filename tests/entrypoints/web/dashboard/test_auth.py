@@ -8,7 +8,8 @@ from typer.testing import CliRunner, Result
 
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.routes import ROUTES, Route
+from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop

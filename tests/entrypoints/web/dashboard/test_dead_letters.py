@@ -4,7 +4,7 @@ import pytest
 
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison
-from orderwright.entrypoints.web.dashboard import dlq_bulk
+from orderwright.entrypoints.web.dashboard import dead_letters
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.support.shop import PostgresShop, drive
 
@@ -82,7 +82,7 @@ def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: Postg
 
 
 def test_bulk_operation_runs_in_batches(shop: PostgresShop, admin: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dlq_bulk, "MAX_BATCH_SIZE", 2)
+    monkeypatch.setattr(dead_letters, "MAX_BATCH_SIZE", 2)
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2", "o3")
     assert "3 dead letters match" in admin.submit("/dead-letters", "/dead-letters", note="fixed", count="2").text
     first = admin.submit("/dead-letters", "/dead-letters", note="fixed", count="3")

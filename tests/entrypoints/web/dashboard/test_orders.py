@@ -24,7 +24,7 @@ from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
-from orderwright.entrypoints.web.dashboard.order_detail import price_breakdown
+from orderwright.entrypoints.web.dashboard.orders import price_breakdown
 from tests.corpus import document
 from tests.domain.examples import CUPS
 from tests.e2e.program import order_line

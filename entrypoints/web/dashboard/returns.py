@@ -1,21 +1,37 @@
-"""Handle the dashboard forms for returns, exchanges and reshipments."""
+"""Dashboard pages and forms for returns, exchanges and reshipments."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from werkzeug import Request
+from werkzeug import Request, Response
 
+from orderwright.application.commands.validation import one_of
 from orderwright.application.queries.display_formatting import format_money
-from orderwright.application.returns import commands as returns
-from orderwright.application.returns import lost_and_damaged_parcels
+from orderwright.application.returns import commands, lost_and_damaged_parcels
 from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason
-from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, parse_id, parse_major_units
-from orderwright.entrypoints.web.dashboard.order_actions import ADDRESS, confirm_on_order, parse_address
-from orderwright.entrypoints.web.dashboard.request_context import RequestContext, ViewResult
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.returns import eligibility
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
+from orderwright.domain.values import by_line
+from orderwright.entrypoints.web.dashboard.form_parsing import (
+    choice,
+    lines,
+    note,
+    page_position,
+    parse_id,
+    parse_major_units,
+)
+from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
+from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.shipping import file_response
 
+PAGE_SIZE = 50
 SETTLE_LATER = "later"
 _SKU = re.compile(r"sku-([0-9]{1,6})")
 _SETTLEMENTS = {
@@ -25,10 +41,66 @@ _SETTLEMENTS = {
 }
 
 
+def index(context: RequestContext) -> Page:
+    """List the returns of all orders, latest status change first."""
+    queries, name = context.services.runtime.queries, context.query_param("status")
+    status = one_of(ReturnStatus, name, "status") if name else None
+    page = list(queries.returns.recent(status, limit=PAGE_SIZE, before=page_position(context.request)))
+    data = {
+        "status": status,
+        "statuses": ReturnStatus,
+        "entries": [entry for _, entry in page],
+        "before": page[-1][0] if len(page) == PAGE_SIZE else None,
+        "behind_s": queries.pipeline.behind_s(),
+    }
+    return Page("returns.html", data)
+
+
+def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
+    """Show the form of an action. `number` identifies a return or, for `resolve_parcel`, a parcel."""
+    runtime, handler = context.services.runtime, context.services.handler
+    order = runtime.queries.order_detail.get(parse_id(order_id))
+    view, window = order.view, handler.policy.return_window
+    paid = handler.load_order(view.paid_order_id()).view if view.returns.link else view
+    quantities = _quantities(name, view, number)
+    data = {
+        "order_id": order_id,
+        "view": view,
+        "number": number,
+        "lines": form_lines(order, quantities),
+        "is_late": bool(quantities - eligibility.units_within_window(view, window, handler.now())),
+        "window_days": window.days,
+        "currency": order.summary.currency,
+        "shipping": require_placed(paid).shipping.amount,
+        "warehouses": [warehouse.id for warehouse in runtime.settings.warehouses],
+        "choices": {"reason": ReturnReason, "problem": ParcelProblem},
+    }
+    return Page(f"forms/{name}.html", data)
+
+
+def _quantities(name: str, view: OrderView, number: int) -> Counter[int]:
+    """Return the units to which an action can apply."""
+    match name:
+        case "create_return":
+            return eligibility.returnable_units(view)
+        case "receive_return":
+            return view.returns.require(number).outstanding()
+        case "settle_return":
+            return view.returns.require(number).to_settle()
+        case "resolve_replacement":
+            return eligibility.cancelled_replacement_units(view)
+        case "resolve_parcel":
+            if number not in eligibility.shipped_parcels(view):
+                raise CommandRefused(f"this order has no shipped parcel {number}")
+            return eligibility.require_claimable_units(view, number)
+        case _:
+            return by_line(view.returns.require(number).opened.units)
+
+
 def create(context: RequestContext, order_id: str) -> ViewResult:
     """Create an approved return."""
     request = context.request
-    command = returns.CreateReturn(
+    command = commands.CreateReturn(
         order_id,
         lines=_required_lines(request),
         reason=choice(request, "reason", ReturnReason),
@@ -43,7 +115,7 @@ def create(context: RequestContext, order_id: str) -> ViewResult:
 
 def approve(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Approve a requested return."""
-    command = returns.ApproveReturn(order_id, number=number, note=note(context.request))
+    command = commands.ApproveReturn(order_id, number=number, note=note(context.request))
     item = context.services.handler.load_order(parse_id(order_id)).view.returns.require(number)
     action = "Approve the return of {units}" + (" and buy a return label" if item.label.requested else "")
     return confirm_on_order(context, command, f"Return {number} is approved.", action)
@@ -51,26 +123,32 @@ def approve(context: RequestContext, number: int, order_id: str) -> ViewResult:
 
 def reject(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Reject a requested return."""
-    command = returns.RejectReturn(order_id, number=number, note=note(context.request))
+    command = commands.RejectReturn(order_id, number=number, note=note(context.request))
     return confirm_on_order(context, command, f"Return {number} is rejected.", "Reject the return of {units}")
 
 
 def cancel(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Cancel a return for which no goods have arrived."""
-    command = returns.CancelReturn(order_id, number=number, note=note(context.request))
+    command = commands.CancelReturn(order_id, number=number, note=note(context.request))
     return confirm_on_order(context, command, f"Return {number} is cancelled.", "Cancel the return of {units}")
 
 
 def buy_label(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Order a prepaid label for an existing return."""
-    command = returns.RequestReturnLabel(order_id, number=number)
+    command = commands.RequestReturnLabel(order_id, number=number)
     return confirm_on_order(context, command, "The label is ordered.", f"Buy a label for return {number}")
+
+
+def return_label(context: RequestContext, number: int, order_id: str) -> Response:
+    """Serve the label of a return."""
+    file = context.services.print_batches.return_label(order_id, number, actor=context.user.actor)
+    return file_response("return-label", file.content(), file.media_type)
 
 
 def receive(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Restock or write off the units that arrived, and optionally settle the return."""
     arrived, damaged = _required_lines(context.request), lines(context.request, "damaged")
-    command = returns.ReceiveReturn(
+    command = commands.ReceiveReturn(
         order_id,
         number=number,
         restock=True,
@@ -87,7 +165,7 @@ def receive(context: RequestContext, number: int, order_id: str) -> ViewResult:
 
 def settle(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Refund or exchange the received units."""
-    command = returns.SettleReturn(order_id, number=number, **_terms(context, order_id))
+    command = commands.SettleReturn(order_id, number=number, **_terms(context, order_id))
     return _confirm(context, command, f"Return {number} is settled.")
 
 
@@ -155,3 +233,18 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))
         yield f"The replacement ships to {address}."
+
+
+ROUTES = (
+    Route("/return-label/<int:number>/<key:order_id>", "return_label", Role.OPERATE, return_label),
+    Route("/returns", "returns", Role.LOOK, index),
+    *action_routes("/create-return/<key:order_id>", "create_return", create, action_form),
+    *action_routes("/approve-return/<int:number>/<key:order_id>", "approve_return", approve, action_form),
+    *action_routes("/reject-return/<int:number>/<key:order_id>", "reject_return", reject, action_form),
+    *action_routes("/cancel-return/<int:number>/<key:order_id>", "cancel_return", cancel, action_form),
+    *action_routes("/receive-return/<int:number>/<key:order_id>", "receive_return", receive, action_form),
+    *action_routes("/settle-return/<int:number>/<key:order_id>", "settle_return", settle, action_form),
+    *action_routes("/buy-return-label/<int:number>/<key:order_id>", "buy_return_label", buy_label, action_form),
+    *action_routes("/resolve-parcel/<int:number>/<key:order_id>", "resolve_parcel", resolve_parcel, action_form),
+    *action_routes("/resolve-replacement/<key:order_id>", "resolve_replacement", resolve_replacement, action_form),
+)

@@ -1,20 +1,36 @@
-"""Dashboard pages where warehouse staff see which parcels to pick, and report shipped parcels or missing stock."""
+"""Dashboard pages for warehouse staff: the pick list, parcel reports, shipping labels and packing slips."""
 
+import re
 from collections import Counter
+from functools import partial
 from typing import Any
+
+from werkzeug import Response
 
 from orderwright.application.commands.result import Status
 from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.shipping.commands import MarkCollected, MarkReadyForPickup, ReportShortPick, ShipParcel
+from orderwright.application.shipping.batch_types import FILE_SUFFIXES, Selection
+from orderwright.application.shipping.commands import (
+    MarkCollected,
+    MarkReadyForPickup,
+    ReportShortPick,
+    SetParcelDetails,
+    ShipParcel,
+)
+from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
 from orderwright.application.shipping.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.steps.picking import require_parcel
+from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
 PAGE_SIZE = 50
 MAX_READY = 500
+_LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
 
 
 def index(context: RequestContext) -> Page:
@@ -126,3 +142,89 @@ def _confirm(
     subject = f"Parcel {command.parcel} of order {command.order_id}"
     done = Redirect(f"{subject} {outcome}.", "warehouse", {"warehouse": context.request.form.get("warehouse") or None})
     return confirm_command(context, command, done, subject=subject, action=action, warning=warning)
+
+
+def print_batch(kind: str, context: RequestContext) -> ViewResult:
+    """Serve the `labels` or `slips` of the selected parcels, or else of the pick list page."""
+    if parcels := context.request.args.getlist("parcel"):
+        return _print(kind, context, Selection(parcels=parcels))
+    return _print(kind, context, Selection(pick_list=True, warehouse=context.query_param("warehouse"), limit=PAGE_SIZE))
+
+
+def print_parcel(kind: str, context: RequestContext, number: int, order_id: str) -> ViewResult:
+    """Serve the label or slip of one parcel."""
+    return _print(kind, context, Selection(parcels=[f"{order_id}/{number}"]))
+
+
+def _print(kind: str, context: RequestContext, selection: Selection) -> ViewResult:
+    """Serve the file. If parcels would be missing from it, list them and offer to print the others."""
+    print_batches = context.services.print_batches
+    build = print_batches.labels if kind == "labels" else print_batches.slips
+    result = build(selection, actor=context.user.actor, all_or_nothing=True)
+    if result.content:
+        return file_response(kind, result.content, result.media_type)
+    status = 200 if result.parcels or selection.pick_list else 409
+    return Page("skipped_parcels.html", {"kind": kind, "batch": result}, status)
+
+
+def file_response(name: str, content: bytes, media_type: str) -> Response:
+    """Serve a printable file."""
+    # The dashboard's own policy would block embedded images and some browsers' PDF viewers.
+    policy = CONTENT_SECURITY_POLICY if media_type == HTML else "default-src 'self'; style-src 'unsafe-inline'"
+    disposition = "attachment" if media_type == "application/zpl" else "inline"
+    headers = {
+        "Content-Security-Policy": f"{policy}; frame-ancestors 'none'",
+        "Content-Disposition": f"{disposition}; filename={name}{FILE_SUFFIXES[media_type]}",
+    }
+    return Response(content, mimetype=media_type, headers=headers)
+
+
+def label_details(context: RequestContext, number: int, order_id: str) -> ViewResult:
+    """Save the entered values. If the order is on hold because they were missing, release the hold."""
+    form = {name: text.strip() for name, text in context.request.form.items() if text.strip()}
+    size = re.fullmatch(r"\s*[xX]\s*".join([_LENGTH] * 3), form.get("size_cm", ""))
+    if "size_cm" in form and not size:
+        raise CommandRefused(
+            "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
+        )
+    lines = {int(match[1]) for name in form if (match := re.fullmatch(r"(?:hs|origin|value)-([0-9]{1,9})", name))}
+    command = SetParcelDetails(
+        order_id,
+        parcel=number,
+        weight_g=_optional_number(form, "weight_g"),
+        size_cm=(float(size[1]), float(size[2]), float(size[3])) if size else None,
+        customs=[
+            CustomsEntry(
+                line=line,
+                hs_code=form.get(f"hs-{line}", ""),
+                origin_country=form.get(f"origin-{line}", "").upper(),
+                unit_value=_optional_number(form, f"value-{line}") or 0,
+            )
+            for line in sorted(lines)
+        ],
+    )
+    done = Redirect(f"The details of parcel {number} were saved.", "order", {"order_id": order_id})
+    return confirm_command(
+        context, command, done, subject=f"Parcel {number} of order {order_id}", action="Save and buy the label"
+    )
+
+
+def _optional_number(form: dict[str, str], name: str) -> int | None:
+    if name in form and not re.fullmatch(r"[0-9]{1,12}", form[name]):
+        raise CommandRefused("must be a whole number", field=name)
+    return int(form[name]) if name in form else None
+
+
+ROUTES = (
+    Route("/warehouse", "warehouse", Role.LOOK, index),
+    Route("/slips", "slips", Role.OPERATE, partial(print_batch, "slips")),
+    Route("/slip/<int:number>/<key:order_id>", "slip", Role.OPERATE, partial(print_parcel, "slips")),
+    Route("/labels", "labels", Role.OPERATE, partial(print_batch, "labels")),
+    Route("/label/<int:number>/<key:order_id>", "label", Role.OPERATE, partial(print_parcel, "labels")),
+    Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", Role.LOOK, show_parcel),
+    *action_routes("/label-details/<int:number>/<key:order_id>", "label_details", label_details, report_form),
+    *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, report_form),
+    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, report_form),
+    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, report_form),
+    *action_routes("/short/<int:number>/<key:order_id>", "short", short, report_form),
+)
