@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from orderwright.application.ports.health_queries import ServiceHealth
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import OrderwrightError
-from orderwright.entrypoints.bootstrap.adapter_selection import Services, auth_headers, load_custom_adapter
+from orderwright.infrastructure.gateways.adapter_selection import Services, auth_headers, load_custom_adapter
 from orderwright.infrastructure.gateways.health import health
 
 

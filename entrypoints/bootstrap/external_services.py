@@ -37,19 +37,19 @@ class Gateway:
 
     def router(self, bindings: PaymentBindings, shipments: "CarrierShipments") -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
-        from orderwright.entrypoints.bootstrap.adapter_selection import build_router
+        from orderwright.infrastructure.gateways.adapter_selection import build_router
 
         return build_router(self._settings, self._exit_stack, bindings, shipments)
 
     def single_service(self, name: str) -> "GatewayRouter":
         """Build a router for one service only. Raises `Misconfigured`."""
-        from orderwright.entrypoints.bootstrap.adapter_selection import single_service_router
+        from orderwright.infrastructure.gateways.adapter_selection import single_service_router
 
         return single_service_router(name, self._settings, self._exit_stack)
 
     def with_invalid_token(self, name: str) -> "GatewayRouter | None":
         """Build a router for one service with an invalid token, or return None if it uses no token."""
-        from orderwright.entrypoints.bootstrap.adapter_selection import invalid_token_router
+        from orderwright.infrastructure.gateways.adapter_selection import invalid_token_router
 
         return invalid_token_router(name, self._settings, self._exit_stack)
 
@@ -74,27 +74,27 @@ class Gateway:
 
     def gateway_error(self) -> str | None:
         """Return the error from the health check of `gateway_url`, or None if it is healthy."""
-        from orderwright.entrypoints.bootstrap.adapter_selection import auth_headers
+        from orderwright.infrastructure.gateways.adapter_selection import auth_headers
         from orderwright.infrastructure.gateways.health import health_error
 
         return health_error(self._settings.gateway_url or "", headers=auth_headers(self._settings))
 
     def payment_listing(self, bindings: PaymentBindings) -> "PaymentListing":
         """Return read access to the Stripe account's payments. Raises `Misconfigured`."""
-        from orderwright.entrypoints.bootstrap.adapter_selection import stripe_of
+        from orderwright.infrastructure.gateways.adapter_selection import stripe_of
 
         return stripe_of(self._settings, self._exit_stack, bindings).listing
 
     @staticmethod
     def export(file: Path) -> "Iterator[ExportedPayment] | None":
         """Read a payments export from the provider's dashboard. Returns None if the file is a statement instead."""
-        from orderwright.infrastructure.gateways.stripe_csv_parser import is_csv, read_payments
+        from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
 
         return read_payments(file) if is_csv(file) else None
 
     def statement(self, file: Path | None) -> Iterator[Sequence["LedgerEntry"]]:
         """Return the pages of the payment gateway's statement, from `file` or over HTTP."""
-        from orderwright.entrypoints.bootstrap.adapter_selection import auth_headers
+        from orderwright.infrastructure.gateways.adapter_selection import auth_headers
         from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages, read_ledger_pages
 
         if file is not None:

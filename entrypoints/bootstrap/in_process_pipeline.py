@@ -8,8 +8,8 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap import processes
-from orderwright.entrypoints.bootstrap.adapter_selection import Services
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+from orderwright.infrastructure.gateways.adapter_selection import Services
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.mailbox import WakeUp

@@ -17,7 +17,7 @@ from orderwright.entrypoints.bootstrap.storage import Storage
 if TYPE_CHECKING:
     from pydantic import SecretStr
 
-    from orderwright.infrastructure.gateways.stripe import StripeGateway
+    from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
     from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 
 Secrets = Callable[[], Sequence[str]]
@@ -71,7 +71,7 @@ class Webhooks:
         """Return the Stripe adapter, or None with another payment service. Raises `Misconfigured`."""
         if self._settings.payment_service != "stripe":
             return None
-        from orderwright.entrypoints.bootstrap.adapter_selection import stripe_of
+        from orderwright.infrastructure.gateways.adapter_selection import stripe_of
 
         return stripe_of(self._settings, self._exit_stack, self._storage.store().payment_bindings)
 

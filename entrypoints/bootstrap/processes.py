@@ -12,13 +12,13 @@ from orderwright.application.ports.messaging import Inbound
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
-from orderwright.entrypoints.bootstrap.adapter_selection import payment_validator
 from orderwright.entrypoints.bootstrap.postgres_durability_check import log_durability
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, check_business_rules, default_name
 from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.entrypoints.bootstrap.recovery import start_repeating_erasures
 from orderwright.entrypoints.bootstrap.worker_process import WorkerProcess, build_worker_process
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.gateways.adapter_selection import payment_validator
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue

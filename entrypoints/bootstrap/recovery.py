@@ -16,7 +16,7 @@ from orderwright.domain.outside import Answer, FindLostCalls, ListedCall
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.process_config import warehouses
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from orderwright.infrastructure.gateways.easypost.in_memory_shipment_ids import MemoryShipments
+from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
 from orderwright.infrastructure.gateways.lost_calls import LabelHistory, PaymentHistory, services_without_history
 from orderwright.infrastructure.gateways.payment_ledger import NoLedger
 from orderwright.infrastructure.gateways.router import GatewayRouter

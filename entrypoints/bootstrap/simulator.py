@@ -1,9 +1,8 @@
-"""Give the CLI access to the simulator, a server that imitates the external services.
-
-The simulator requires the optional dependencies in `orderwright[simulator]`.
-"""
+"""Re-export the simulator and the fake Stripe server, because the CLI and the demo must not import `infrastructure`."""
 
 from orderwright.infrastructure.simulator import Behavior, SimulatorConfig, serve
 from orderwright.infrastructure.simulator.ledger import LedgerInUse
+from orderwright.infrastructure.simulator.stripe.request_handler import Request
+from orderwright.infrastructure.simulator.stripe.server import StripeServer
 
-__all__ = ["Behavior", "LedgerInUse", "SimulatorConfig", "serve"]
+__all__ = ["Behavior", "LedgerInUse", "Request", "SimulatorConfig", "StripeServer", "serve"]

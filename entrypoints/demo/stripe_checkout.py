@@ -7,7 +7,7 @@ from threading import Thread
 from typing import Any, Self
 from urllib.parse import urlencode
 
-from orderwright.entrypoints.bootstrap.fake_stripe import Request, StripeServer
+from orderwright.entrypoints.bootstrap.simulator import Request, StripeServer
 
 SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the fake accepts any key
 

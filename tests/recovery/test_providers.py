@@ -15,7 +15,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.process.hold_descriptions import hold_cause
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.values import Address
-from orderwright.entrypoints.bootstrap.adapter_selection import build_router
+from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.infrastructure.gateways.easypost import label_history
 from tests.domain.examples import POT
 from tests.recovery.shop import STRIPE

@@ -24,8 +24,8 @@ import stripe
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.infrastructure.gateways.connection import HttpResponse
-from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from orderwright.infrastructure.simulator.stripe.idempotency import Reply
 from orderwright.infrastructure.simulator.stripe.request_handler import Request, RequestHandler
 from orderwright.infrastructure.simulator.stripe.server import StripeServer

@@ -15,7 +15,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.application.stock_and_cancellation_csv import StockTable, read_cancellations
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
-from orderwright.infrastructure.gateways.stripe_csv_parser import is_csv, read_payments
+from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, parse_message
 from tests.corpus import VALID_ORDER
 

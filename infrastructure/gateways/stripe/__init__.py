@@ -6,7 +6,3 @@ whether a failed call may have reached Stripe.
 
 Comments in this package cite Stripe's documentation by path: /currencies means https://docs.stripe.com/currencies.
 """
-
-from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway
-
-__all__ = ["StripeGateway", "stripe_gateway"]

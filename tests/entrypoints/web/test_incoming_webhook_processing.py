@@ -18,8 +18,8 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 from orderwright.workers.incoming_webhooks.inbox import PAYMENT_STEPS
 from tests.domain.examples import CUPS, an_order

@@ -5,7 +5,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from orderwright.application.settings.startup_settings import load
-from orderwright.entrypoints.bootstrap.adapter_selection import build_router
+from orderwright.infrastructure.gateways.adapter_selection import build_router
 from tests.servers.easypost import FakeEasyPost
 
 

@@ -9,7 +9,7 @@ from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Transient
 from orderwright.domain.personal import Person
 from orderwright.domain.shipping import ParcelItem, needs_customs
 from orderwright.domain.values import Address, Money
-from orderwright.infrastructure.gateways.easypost.in_memory_shipment_ids import MemoryShipments
+from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
 from tests.servers.easypost import FAULTS, PNG, error
 
 HOME = Address(name="Test Customer", street="2 Test Ave", city="Austin", country="US", postal_code="78701")

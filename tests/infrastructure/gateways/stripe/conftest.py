@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from tests.infrastructure.gateways.stripe.stripe_shop import StripeShop
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 

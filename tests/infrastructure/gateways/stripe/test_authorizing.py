@@ -8,7 +8,7 @@ import pytest
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.domain.outside import MUST_ACT, PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe import StripeGateway
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, eur, void
 from tests.servers.stripe import StripeAccount
 

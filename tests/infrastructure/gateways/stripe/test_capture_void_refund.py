@@ -16,7 +16,7 @@ from orderwright.domain.outside import (
     Refused,
 )
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe import StripeGateway
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, eur, refund, void
 from tests.servers.stripe import StripeAccount
 from tests.waiting import await_that

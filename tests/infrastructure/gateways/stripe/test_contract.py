@@ -18,7 +18,7 @@ import pytest
 from orderwright.application.conformance import CHECKS, Check
 from orderwright.domain.outside import AuthorizePayment
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway
 from tests.contracts.gateways import EXCLUDED_CHECKS, GatewayContract, Harness, run_check
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 

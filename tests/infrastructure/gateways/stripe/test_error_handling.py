@@ -9,7 +9,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.outside import PaymentDeclined
-from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway
 from tests.infrastructure.gateways.scripted_server import ScriptedServer, http_response, respond_with, scripted_server
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, refund, void
 from tests.infrastructure.gateways.test_error_handling import MAY_HAVE_ACTED

@@ -14,7 +14,7 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.gateways.stripe import StripeGateway
+from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from tests.domain.examples import CUPS, POT, an_order
 from tests.memory.customer_keys import MemoryPersonKeys
 from tests.servers.stripe import StripeAccount

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe_csv_parser import is_csv, read_payments
+from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
 
 HEADER = "id,Description,Created (UTC),Amount,Amount Refunded,Currency,Status,Captured,Card Last4,PaymentIntent ID\n"
 

@@ -1,4 +1,4 @@
-"""Store EasyPost shipment IDs in memory, so that the EasyPost adapter can run without a database."""
+"""Store a carrier's shipment IDs in memory, so that its adapter can run without a database."""
 
 
 class MemoryShipments:

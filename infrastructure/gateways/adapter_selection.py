@@ -180,8 +180,8 @@ class Services:
         """Build the EasyPost adapter. Without `shipments`, it is suitable only for checks. Raises `Misconfigured`."""
         from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
         from orderwright.infrastructure.gateways.easypost.client import Client
-        from orderwright.infrastructure.gateways.easypost.in_memory_shipment_ids import MemoryShipments
         from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker
+        from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
 
         settings = self._settings
         if settings.easypost_api_key is None:
