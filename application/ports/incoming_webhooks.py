@@ -4,12 +4,12 @@ A webhook never changes an order directly. The webhook only prompts a worker to 
 external service. Workers also poll the service regularly. If a webhook is lost, the next poll updates the order.
 """
 
+from collections.abc import Callable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
 from msgspec import Struct
 
-EASYPOST = "easypost"
 SERVICES = "services"
 """The `service` of webhooks that use Orderwright's own service protocol."""
 IDEMPOTENCY_KEY_PATTERN = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"
@@ -32,6 +32,20 @@ class WebhookEvent(Struct, frozen=True, kw_only=True):
     order_id: str = ""
     captured: int | None = None
     closed: bool = False
+
+
+class WebhookSource(Struct, frozen=True, kw_only=True):
+    """The functions that check and read a provider's webhooks.
+
+    `secrets` returns the currently valid secrets, which may change when a secret file is rotated. `verify` takes the
+    signature header, the body and those secrets, and raises `InvalidSignature`. `parse` returns None for an event that
+    Orderwright does not need, and raises `UndecodableMessage`.
+    """
+
+    signature_header: str
+    secrets: Callable[[], Sequence[str]]
+    verify: Callable[[str, bytes, Sequence[str]], object]
+    parse: Callable[[bytes], WebhookEvent | None]
 
 
 class WebhookCounts(NamedTuple):

@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.provider import AdapterContext
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from orderwright.application.ports.alerts import DailyStats
-    from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
+    from orderwright.application.ports.alerts import AlertMailer, DailyStats
     from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
 
 
@@ -31,22 +32,12 @@ class Alerts:
             raise Misconfigured(
                 "alerts have no recipient: set `alert_mail` to an email address (docs/operations/monitoring.md)"
             )
-        if not settings.mail_service.startswith("smtp"):
+        provider = providers.selected("mail", settings)
+        if provider is None or provider.alert_mailer is None:
             raise Misconfigured(
                 "`alert_mail` needs a mail server: set `mail_service` to smtps://user@host (docs/how-to/email.md)"
             )
-        from orderwright.infrastructure.gateways.mail.alerts import create_alert_mailer
-
-        password = settings.mail_password
-        mail = create_alert_mailer(
-            settings.mail_service,
-            password=password.get_secret_value() if password else "",
-            sender=settings.mail_from,
-            to=settings.alert_mail,
-            deadline_s=settings.mail_timeout_s,
-        )
-        self._exit_stack.callback(mail.close)
-        return mail
+        return provider.alert_mailer(AdapterContext(settings, self._exit_stack))
 
     def state_store(self) -> "PostgresAlertState":
         """Return the store that records which alerts were sent."""

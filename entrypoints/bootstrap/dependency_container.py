@@ -15,8 +15,7 @@ from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
 from orderwright.entrypoints.bootstrap.broker_admin import BrokerAdmin
 from orderwright.entrypoints.bootstrap.database_maintenance import Maintenance
 from orderwright.entrypoints.bootstrap.dead_letters import dead_letter_manager
-from orderwright.entrypoints.bootstrap.external_services import Gateway
-from orderwright.entrypoints.bootstrap.incoming_webhooks import Webhooks
+from orderwright.entrypoints.bootstrap.external_services import Gateway, Webhooks
 from orderwright.entrypoints.bootstrap.lease_and_settings_stores import Coordination
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring

@@ -1,25 +1,31 @@
-"""Build the clients for the payment, carrier, email, risk and warehouse services.
+"""Build the adapters of the external services, and the components that receive their webhooks."""
 
-This module also provides a health check for each service, and reads the payment gateway's transactions for
-reconciliation.
-"""
-
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.ports.incoming_webhooks import WebhookSource
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap.process_config import policy
+from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures
 
 if TYPE_CHECKING:
+    from orderwright.application.engine.wakeups import SendWakeUps
     from orderwright.application.ports.health_queries import ServiceHealth
     from orderwright.application.ports.shipping_labels import CarrierShipments
     from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import LedgerEntry
     from orderwright.infrastructure.gateways.router import GatewayRouter
+    from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
+    from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
 
 class Gateway:
@@ -34,6 +40,11 @@ class Gateway:
         """The base URL for the payment service's statement, or None if it has no HTTP statement."""
         service = self._settings.payment_service
         return (service if "://" in service else None) if service else self._settings.gateway_url
+
+    @property
+    def payment_features(self) -> PaymentFeatures:
+        """The limits and abilities of the payment service."""
+        return providers.payment_features(self._settings)
 
     def router(self, bindings: PaymentBindings, shipments: "CarrierShipments") -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
@@ -55,20 +66,20 @@ class Gateway:
 
     def mode(self, name: str) -> str:
         """Return the service's mode: "test", "live" or "" if unreported. Raises if the service is unusable."""
-        from orderwright.entrypoints.bootstrap.external_service_health import mode
+        from orderwright.infrastructure.gateways.health import mode
 
         return mode(name, self._settings)
 
     def check_services(self) -> "Iterator[ServiceHealth]":
         """Check the health of each individually configured service."""
-        from orderwright.entrypoints.bootstrap.external_service_health import check_services
+        from orderwright.infrastructure.gateways.health import check_services
 
         return check_services(self._settings)
 
     @property
     def gateway_services(self) -> Sequence[str]:
         """The names of the services that use `gateway_url`."""
-        from orderwright.entrypoints.bootstrap.external_service_health import served_by_gateway
+        from orderwright.infrastructure.gateways.health import served_by_gateway
 
         return served_by_gateway(self._settings)
 
@@ -80,17 +91,16 @@ class Gateway:
         return health_error(self._settings.gateway_url or "", headers=auth_headers(self._settings))
 
     def payment_listing(self, bindings: PaymentBindings) -> "PaymentListing":
-        """Return read access to the Stripe account's payments. Raises `Misconfigured`."""
-        from orderwright.infrastructure.gateways.adapter_selection import stripe_of
-
-        return stripe_of(self._settings, self._exit_stack, bindings).listing
+        """Return read access to the payments at a provider that lists them. Raises `Misconfigured`."""
+        listing = self.payment_features.listing
+        if listing is None:
+            raise Misconfigured(f"the payment service `{self._settings.payment_service}` cannot list its payments")
+        return listing(AdapterContext(self._settings, self._exit_stack, bindings))
 
     @staticmethod
     def export(file: Path) -> "Iterator[ExportedPayment] | None":
         """Read a payments export from the provider's dashboard. Returns None if the file is a statement instead."""
-        from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
-
-        return read_payments(file) if is_csv(file) else None
+        return next(filter(None, (provider.payments.read_export(file) for provider in providers.PROVIDERS)), None)
 
     def statement(self, file: Path | None) -> Iterator[Sequence["LedgerEntry"]]:
         """Return the pages of the payment gateway's statement, from `file` or over HTTP."""
@@ -112,4 +122,49 @@ class Gateway:
             )
         return fetch_ledger_pages(
             self.statement_url, deadline_s=self._settings.call_deadline_s, headers=auth_headers(self._settings)
+        )
+
+
+class Webhooks:
+    """Factory for webhook components, which close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._exit_stack = exit_stack
+
+    def inbox(self) -> "PostgresWebhookInbox":
+        """Return the inbox of received webhooks."""
+        return self._storage.store().webhooks
+
+    def sources(self) -> dict[str, WebhookSource]:
+        """Return the webhook source of each provider that has a signing secret. Raises `Misconfigured`."""
+        return dict(providers.webhook_sources(self._settings))
+
+    @staticmethod
+    def secret_settings() -> list[str]:
+        """Return the names of the settings that hold the providers' signing secrets."""
+        return sorted(provider.webhooks.secret_setting for provider in providers.PROVIDERS if provider.webhooks)
+
+    def service_secrets(self) -> Callable[[], Sequence[str]] | None:
+        """Return the signing secrets for services that implement the Orderwright protocol, or None if unset."""
+        token = self._settings.service_token
+        return (lambda: [reload_secret(token.get_secret_value())]) if token else None
+
+    def processor(self, send_wakeups: "SendWakeUps", *, poll_provider: bool = False) -> "InboxProcessor":
+        """Build the worker that processes the inbox. Its command handler needs no access to customer keys."""
+        from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
+        from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
+
+        store = self._storage.store()
+        context = AdapterContext(self._settings, self._exit_stack, store.payment_bindings, store.carrier_shipments)
+        reader = providers.webhook_reader(context)
+        list_events = reader.list_events if poll_provider else None
+        return InboxProcessor(
+            store.webhooks,
+            reader.find_order,
+            CommandHandler(store=store, send_wakeups=send_wakeups, policy=policy(self._settings)),
+            send_wakeups,
+            (lambda: catch_up(store.webhooks, list_events)) if list_events else lambda: None,
+            carriers={provider.name for provider in providers.PROVIDERS if provider.service == "carrier"},
         )

@@ -12,13 +12,12 @@ from orderwright.application.business_rules import HoldRule, WarehouseRule, chec
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings, load
-from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.process import Policy
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.infrastructure.gateways import providers
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
 
-EASYPOST_THREADS = 16
 CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
 LATENCY_HEADROOM = 0.6  # concurrency stops growing at this fraction of the latency that would count as a failure
 
@@ -51,22 +50,17 @@ def worker_settings(
 
 
 def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
-    """Return the limits for SMTP and EasyPost, which reply slowly. SMTP servers also allow few connections."""
-    limits = {}
-    if settings.mail_service.startswith("smtp"):
-        limits["mail"] = ServiceLimit(
-            threads=settings.mail_connections, timeout_s=settings.mail_timeout_s + CALL_GRACE_S
-        )
-    if settings.carrier_service == "easypost":  # an operation and its status lookup make up to six requests
-        limits["carrier"] = ServiceLimit(
-            threads=EASYPOST_THREADS, timeout_s=6 * settings.easypost_timeout_s + CALL_GRACE_S
-        )
+    """Return the limits of the selected providers that have their own."""
+    limits: dict[str, ServiceLimit] = {}
+    for provider in providers.PROVIDERS:
+        if provider.call_limit and provider.is_selected(settings):
+            limit = provider.call_limit(settings)
+            limits[provider.service] = ServiceLimit(threads=limit.threads, timeout_s=limit.timeout_s + CALL_GRACE_S)
     return limits
 
 
 def _max_calls(settings: Settings) -> int:
-    """Return the most calls that one operation makes, including its status lookup, which takes several with Stripe."""
-    return 7 if settings.payment_service == "stripe" else 2
+    return providers.payment_features(settings).max_calls
 
 
 def breaker_limits(settings: Settings) -> Limits:
@@ -113,14 +107,11 @@ def settings_of(file: Path) -> Settings:
     return load(environment={}, file=file)[0]
 
 
-PREPAID_TOKEN_PREFIXES = ("pi_", "cs_")
-"""Prefixes of the Stripe IDs for payments already made at the shop's checkout."""
-
-
 def policy(settings: Settings) -> Policy:
     """Build the process manager's timeouts and business rules."""
+    payments = providers.payment_features(settings)
     return Policy(
-        key_window=timedelta(seconds=_key_window_s(settings)),
+        key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
         consolidation_window=timedelta(seconds=settings.consolidation_window_s),
         backorder_wait=timedelta(seconds=settings.backorder_wait_s),
@@ -128,15 +119,15 @@ def policy(settings: Settings) -> Policy:
         hold_rule=HoldRule(settings.hold_rule) if settings.hold_rule else None,
         warehouse_rule=WarehouseRule(settings.warehouse_rule) if settings.warehouse_rule else None,
         one_capture=settings.one_capture,
-        amount_steps=_amount_steps(settings),
+        amount_steps=payments.amount_steps(),
         cancel_unpaid=settings.unpaid_remainder == "cancel",
         letters=settings.optional_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
         pick_within=timedelta(seconds=settings.pick_within_s),
         return_window=timedelta(days=settings.return_window_days),
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
-        sync_payments=settings.sync_payments or settings.payment_service == "stripe",
-        paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),
+        sync_payments=settings.sync_payments or payments.reports_state,
+        paid_before=payments.prepaid_token_prefixes,
     )
 
 
@@ -145,20 +136,6 @@ def check_business_rules(settings: Settings) -> None:
     for setting, path in (("hold_rule", settings.hold_rule), ("warehouse_rule", settings.warehouse_rule)):
         if path:
             check_rule(setting, path)
-
-
-def _amount_steps(settings: Settings) -> tuple[tuple[str, int], ...]:
-    if settings.payment_service != "stripe":
-        return ()
-    from orderwright.infrastructure.gateways.stripe.amounts import amount_increment
-
-    return tuple((currency, step) for currency in EXPONENTS if (step := amount_increment(currency)) > 1)
-
-
-def _key_window_s(settings: Settings) -> float:
-    """Return the idempotency key lifetime, capped at one day for Stripe (/api/idempotent_requests)."""
-    max_s = 86_400.0 if settings.payment_service == "stripe" else settings.gateway_key_window_s
-    return min(settings.gateway_key_window_s, max_s)
 
 
 _SENDERS: Mapping[str, Literal["carrier", "person"]] = {"": "carrier", "manual": "person"}

@@ -18,7 +18,6 @@ from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUE
 from orderwright.entrypoints.bootstrap.recovery import start_repeating_erasures
 from orderwright.entrypoints.bootstrap.worker_process import WorkerProcess, build_worker_process
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from orderwright.infrastructure.gateways.adapter_selection import payment_validator
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
@@ -47,10 +46,8 @@ def step_worker(
     check_business_rules(runtime.settings)
     steps, inbox = set(steps), None
     steps |= {step for step, definition in DEFINITIONS.items() if definition.implied_by in steps}
-    if gateways is None and runtime.settings.payment_service == "stripe" and Step.SYNC in steps:
-        from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_processor
-
-        inbox = inbox_processor(runtime, poll_provider=True)
+    if gateways is None and runtime.gateway.payment_features.lists_events and Step.SYNC in steps:
+        inbox = runtime.webhooks.processor(runtime.messaging.wakeup_sender(), poll_provider=True)
     gateways = gateways or runtime.gateway.router(
         runtime.storage.store().payment_bindings, runtime.storage.store().carrier_shipments
     )
@@ -87,7 +84,7 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
         key_store=runtime.storage.key_store(),
         actor=actor,
         is_open=lambda: live.current().intake_open,
-        check_payable=payment_validator(runtime.settings),
+        check_payable=runtime.gateway.payment_features.validate,
         before_storing=before_storing,
         prune_keys=lambda owners: runtime.customers.email_links().prune(owners),
         zone=runtime.settings.zone,

@@ -102,8 +102,8 @@ def reconcile(
     with cli.runtime() as runtime:
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
-        settings = runtime.settings
-        use_api = settings.payment_service == "stripe" and not statement and (settings.stripe_secret_key or not count)
+        payments = runtime.gateway.payment_features
+        use_api = payments.listing and not statement and (payments.has_credentials(runtime.settings) or not count)
         if days and not use_api:
             raise typer.BadParameter(
                 "this option applies only when payments are read from Stripe's API, not from a --statement file",

@@ -7,7 +7,7 @@ The jobs get the current status from the external service, not from the webhook'
 webhooks arrive twice, late or in the wrong sequence.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import timedelta
 from threading import Event, Thread
 from typing import Protocol
@@ -20,7 +20,7 @@ from orderwright.application.commands.payments import (
 )
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.incoming_webhooks import EASYPOST, SERVICES, WebhookEvent
+from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.jobs import Step
@@ -55,7 +55,10 @@ class _RetryLaterError(Exception):
 
 
 class InboxProcessor:
-    """Processes the inbox on a background thread, because provider calls can be slow."""
+    """Processes the inbox on a background thread, because provider calls can be slow.
+
+    `carriers` names the providers whose webhooks concern parcels. Those of other providers concern payments.
+    """
 
     def __init__(
         self,
@@ -64,7 +67,10 @@ class InboxProcessor:
         handler: CommandHandler,
         send_wakeups: SendWakeUps,
         catch_up: Callable[[], None] = lambda: None,
+        *,
+        carriers: Collection[str] = (),
     ) -> None:
+        self._carriers = carriers
         self._inbox = inbox
         self._find_order = find_order
         self._catch_up = catch_up
@@ -159,7 +165,7 @@ class InboxProcessor:
                 self._sync(webhook, webhook.order_id)
             return webhook.order_id
         order_id = self._find_order(webhook)
-        if order_id and webhook.service == EASYPOST:
+        if order_id and webhook.service in self._carriers:
             self._expedite(order_id, [Step.DELIVER], None)
         elif order_id:
             self._expedite(order_id, PAYMENT_STEPS, None)  # first, because a running job may explain the event

@@ -10,13 +10,10 @@ from typing import TYPE_CHECKING
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.incoming_webhook_processor import inbox_processor
 from orderwright.entrypoints.web.incoming_webhooks.endpoints import (
-    Endpoint,
     application,
-    easypost_endpoint,
+    provider_endpoint,
     service_endpoint,
-    stripe_endpoint,
 )
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
@@ -28,19 +25,15 @@ __all__ = ["create_webhooks"]
 
 def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
     """Create the endpoints that have a secret, and the inbox processor. Raise `Misconfigured` if none has."""
-    endpoints: dict[str, Endpoint] = {}
-    if (stripe := runtime.webhooks.stripe_source()) is not None:
-        endpoints["/stripe"] = stripe_endpoint(*stripe)
-    if (easypost := runtime.webhooks.easypost_source()) is not None:
-        endpoints["/easypost"] = easypost_endpoint(*easypost)
+    endpoints = {f"/{name}": provider_endpoint(source) for name, source in runtime.webhooks.sources().items()}
     if (secrets := runtime.webhooks.service_secrets()) is not None:
         endpoints["/services"] = service_endpoint(secrets)
     if not endpoints:
         raise Misconfigured(
-            "webhooks require easypost_webhook_secret, stripe_webhook_secret or service_token to verify signatures "
+            f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token to verify signatures "
             "(docs/how-to/external-services.md)"
         )
-    inbox, processor = runtime.webhooks.inbox(), inbox_processor(runtime)
+    inbox, processor = runtime.webhooks.inbox(), runtime.webhooks.processor(runtime.messaging.wakeup_sender())
 
     def store(event: WebhookEvent) -> None:
         inbox.add(event)

@@ -7,18 +7,22 @@ The endpoints respond with these HTTP statuses:
 - 503: The database is unavailable. The sender should retry.
 """
 
-import hmac
 import time
-import unicodedata
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import structlog
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
-from orderwright.domain.errors import OrderwrightError, StoreUnavailable, UndecodableMessage
+from orderwright.application.ports.incoming_webhooks import (
+    IDEMPOTENCY_KEY_PATTERN,
+    SERVICES,
+    WebhookEvent,
+    WebhookSource,
+)
+from orderwright.application.webhook_signatures import InvalidSignature, verify_signature
+from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
 from orderwright.domain.streams import order_of_key
 
 if TYPE_CHECKING:
@@ -31,8 +35,6 @@ LOG_INTERVAL_S = 60.0
 Secrets = Callable[[], Sequence[str]]
 Endpoint = Callable[[Request, bytes], WebhookEvent | None]
 """Verifies and parses a request. Raises `InvalidSignature` or `UndecodableMessage`."""
-TOLERANCE_S = 300
-"""Maximum age of a signature, to limit replay attacks."""
 
 
 class _ServiceWebhook(BaseModel):
@@ -41,18 +43,10 @@ class _ServiceWebhook(BaseModel):
     key: Annotated[str, Field(max_length=1000, pattern=IDEMPOTENCY_KEY_PATTERN)]
 
 
-def stripe_endpoint(secrets: Secrets, parse: Callable[[bytes], WebhookEvent | None]) -> Endpoint:
+def provider_endpoint(source: WebhookSource) -> Endpoint:
     def endpoint(request: Request, body: bytes) -> WebhookEvent | None:
-        verify_signature(request.headers.get("Stripe-Signature", ""), body, secrets(), time.time())
-        return parse(body)
-
-    return endpoint
-
-
-def easypost_endpoint(secrets: Secrets, parse: Callable[[bytes], WebhookEvent | None]) -> Endpoint:
-    def endpoint(request: Request, body: bytes) -> WebhookEvent | None:
-        verify_easypost_signature(request.headers.get("X-Hmac-Signature", ""), body, secrets())
-        return parse(body)
+        source.verify(request.headers.get(source.signature_header, ""), body, source.secrets())
+        return source.parse(body)
 
     return endpoint
 
@@ -104,39 +98,3 @@ class _ThrottledLog:
         if time.monotonic() >= self._quiet_until:
             self._quiet_until = time.monotonic() + LOG_INTERVAL_S
             log.warning(event, **fields)
-
-
-class InvalidSignature(OrderwrightError):
-    """The signature is missing, expired or made with an unknown secret."""
-
-
-def verify_signature(header: str, body: bytes, secrets: Iterable[str], now: float) -> str:
-    """Return the matching signature, or raise `InvalidSignature`.
-
-    The header has Stripe's format (docs.stripe.com/webhooks). Elements other than `t` and `v1` are ignored:
-
-        t=1767225600,v1=<hex>[,v1=<hex> ...]         v1 = HMAC(secret, "1767225600." + body)
-
-    During secret rotation, both the sender and the receiver may use several secrets.
-    """
-    pairs = [element.strip().partition("=") for element in header.split(",")]
-    timestamps = [value for name, _, value in pairs if name == "t"]
-    if len(timestamps) != 1 or not (timestamps[0].isascii() and timestamps[0].isdecimal() and len(timestamps[0]) <= 12):
-        raise InvalidSignature("the signature header is missing or has no valid timestamp")
-    if abs(now - int(timestamps[0])) > TOLERANCE_S:
-        raise InvalidSignature("the signature timestamp is too old or in the future; check the sender's clock")
-    signatures = [value for name, _, value in pairs if name == "v1"]
-    for secret in filter(None, secrets):  # anyone could sign with an empty secret
-        expected = hmac.new(secret.encode(), timestamps[0].encode() + b"." + body, "sha256").hexdigest()
-        if any(hmac.compare_digest(expected.encode(), signature.encode(errors="replace")) for signature in signatures):
-            return expected
-    raise InvalidSignature("the signature does not match any configured secret")
-
-
-def verify_easypost_signature(header: str, body: bytes, secrets: Iterable[str]) -> None:
-    """Verify EasyPost's `X-Hmac-Signature`. It has no timestamp, but a replayed event only causes a status lookup."""
-    for secret in filter(None, secrets):
-        digest = hmac.new(unicodedata.normalize("NFKD", secret).encode(), body, "sha256").hexdigest()
-        if hmac.compare_digest(f"hmac-sha256-hex={digest}".encode(), header.encode(errors="replace")):
-            return
-    raise InvalidSignature("the signature is missing or does not match easypost_webhook_secret")

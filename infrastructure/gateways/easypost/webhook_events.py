@@ -1,13 +1,20 @@
-"""Extract the event ID, event type and shipment ID from an EasyPost webhook.
+"""Verify an EasyPost webhook, and extract its event ID, event type and shipment ID.
 
 The parser discards the rest of the payload, which can contain a customer's address.
 """
 
+import hmac
+import unicodedata
+from collections.abc import Iterable
+
 from pydantic import ValidationError
 
-from orderwright.application.ports.incoming_webhooks import EASYPOST, WebhookEvent
+from orderwright.application.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.webhook_signatures import InvalidSignature
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.gateways.easypost.objects import ApiObject, Name, ObjectId
+
+SERVICE = "easypost"
 
 
 class _Result(ApiObject):
@@ -30,4 +37,13 @@ def parse_webhook(body: bytes) -> WebhookEvent | None:
         event.result and event.result.shipment_id
     ):
         return None
-    return WebhookEvent(service=EASYPOST, id=event.id, kind=event.description, about=event.result.shipment_id)
+    return WebhookEvent(service=SERVICE, id=event.id, kind=event.description, about=event.result.shipment_id)
+
+
+def verify_signature(header: str, body: bytes, secrets: Iterable[str]) -> None:
+    """Verify EasyPost's `X-Hmac-Signature`. It has no timestamp, but a replayed event only causes a status lookup."""
+    for secret in filter(None, secrets):
+        digest = hmac.new(unicodedata.normalize("NFKD", secret).encode(), body, "sha256").hexdigest()
+        if hmac.compare_digest(f"hmac-sha256-hex={digest}".encode(), header.encode(errors="replace")):
+            return
+    raise InvalidSignature("the signature is missing or does not match easypost_webhook_secret")

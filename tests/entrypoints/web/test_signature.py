@@ -7,8 +7,8 @@ import pytest
 import stripe
 
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.webhook_signatures import TOLERANCE_S, InvalidSignature, verify_signature
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.incoming_webhooks.endpoints import TOLERANCE_S, InvalidSignature, verify_signature
 from tests.entrypoints.web.conftest import CURRENT_SECRET, OLD_SECRET, signed
 
 BODY = '{"id": "evt_1", "name": "Müller"}'.encode()
@@ -43,11 +43,10 @@ def test_secret_file_changes_apply_immediately(tmp_path: Path) -> None:
     file.write_text("whsec_1\n")
     environment = {"ORDERWRIGHT_STRIPE_WEBHOOK_SECRET_FILE": str(file), "ORDERWRIGHT_PAYMENT_SERVICE": "stripe"}
     with Runtime(load(environment=environment)[0]) as runtime:
-        stripe_config = runtime.webhooks.stripe_source()
-        assert stripe_config is not None
-        assert stripe_config[0]() == ["whsec_1"]
+        source = runtime.webhooks.sources()["stripe"]
+        assert source.secrets() == ["whsec_1"]
         file.write_text("whsec_1 whsec_2\n")
-        assert stripe_config[0]() == ["whsec_1", "whsec_2"]
+        assert source.secrets() == ["whsec_1", "whsec_2"]
 
 
 def test_either_secret_is_accepted_during_rotation() -> None:

@@ -1,0 +1,86 @@
+"""Describe EasyPost to the shared code."""
+
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.ports.incoming_webhooks import WebhookSource
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.streams import order_of_key
+from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
+from orderwright.infrastructure.gateways.provider import (
+    MAX_CONNECTIONS,
+    AdapterContext,
+    CallLimit,
+    Provider,
+    ProviderWebhooks,
+    WebhookReader,
+)
+
+if TYPE_CHECKING:
+    from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
+
+
+def _build(context: AdapterContext) -> "EasyPostCarrier":
+    from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
+    from orderwright.infrastructure.gateways.easypost.client import Client
+    from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker
+
+    settings = context.settings
+    if settings.easypost_api_key is None:
+        raise Misconfigured("`carrier_service` is set to `easypost`, but the `easypost_api_key` setting is missing")
+    if not settings.warehouse_service:
+        raise Misconfigured(
+            "`warehouse_service` is required with EasyPost, which only sells labels. Set `warehouse_service` to "
+            '"manual" if your staff ships the parcels, or to the URL of your warehouse\'s service'
+        )
+    client = Client(
+        settings.easypost_api_key.get_secret_value(),
+        base_url=settings.easypost_url,
+        connections=MAX_CONNECTIONS,
+        timeout_s=settings.easypost_timeout_s,
+    )
+    context.exit_stack.callback(client.close)
+    shipments = context.shipments or MemoryShipments()
+    return EasyPostCarrier(
+        client=client,
+        shipments=shipments,
+        linker=ShipmentLinker(client, shipments),
+        allowed_rates={"standard": settings.easypost_standard_rates, "express": settings.easypost_express_rates},
+        label_format=settings.easypost_label_format,
+        poll_interval=timedelta(seconds=settings.easypost_poll_s),
+    )
+
+
+def _check_sender_addresses(context: AdapterContext) -> str | None:
+    settings = context.settings
+    missing = [warehouse.id for warehouse in settings.warehouses if warehouse.id not in settings.ship_from]
+    return f"ship_from has no address for warehouse {', '.join(missing)}" if missing else None
+
+
+def _webhook_source(secret: str) -> WebhookSource:
+    from orderwright.infrastructure.gateways.easypost.webhook_events import parse_webhook, verify_signature
+
+    return WebhookSource(
+        signature_header="X-Hmac-Signature",
+        secrets=lambda: [reload_secret(secret)],  # the user chooses it and may include spaces, so it is not split
+        verify=verify_signature,
+        parse=parse_webhook,
+    )
+
+
+def _webhook_reader(context: AdapterContext) -> WebhookReader:
+    shipments = context.shipments or MemoryShipments()
+    return WebhookReader(lambda webhook: order_of_key(shipments.key_of(webhook.about) or ""))
+
+
+EASYPOST = Provider(
+    name="easypost",
+    service="carrier",
+    build=_build,
+    mode=lambda context: _build(context).client.check(),
+    check=_check_sender_addresses,
+    # An operation and its status lookup make up to six requests.
+    call_limit=lambda settings: CallLimit(threads=16, timeout_s=6 * settings.easypost_timeout_s),
+    webhooks=ProviderWebhooks(secret_setting="easypost_webhook_secret", source=_webhook_source, reader=_webhook_reader),  # noqa: S106 - a setting's name
+)

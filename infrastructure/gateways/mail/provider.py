@@ -1,0 +1,58 @@
+"""Describe SMTP to the shared code."""
+
+from typing import TYPE_CHECKING
+
+from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, Provider
+
+if TYPE_CHECKING:
+    from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
+    from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier
+
+
+def _build(context: AdapterContext) -> "SmtpNotifier":
+    from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
+
+    settings = context.settings
+    password = settings.mail_password
+    smtp = smtp_notifier(
+        settings.mail_service,
+        password=password.get_secret_value() if password else "",
+        sender=settings.mail_from,
+        templates=settings.mail_templates,
+        warehouses={warehouse: sender.address() for warehouse, sender in settings.ship_from.items()},
+        language=settings.mail_language,
+        tracking_url=settings.tracking_url,
+        tracking_urls=settings.tracking_urls,
+        threads=settings.mail_connections,
+        deadline_s=settings.mail_timeout_s,
+    )
+    context.exit_stack.callback(smtp.close)
+    return smtp
+
+
+def _alert_mailer(context: AdapterContext) -> "AlertMailer":
+    from orderwright.infrastructure.gateways.mail.alerts import create_alert_mailer
+
+    settings = context.settings
+    password = settings.mail_password
+    mailer = create_alert_mailer(
+        settings.mail_service,
+        password=password.get_secret_value() if password else "",
+        sender=settings.mail_from,
+        to=settings.alert_mail,
+        deadline_s=settings.mail_timeout_s,
+    )
+    context.exit_stack.callback(mailer.close)
+    return mailer
+
+
+SMTP = Provider(
+    name="smtp",
+    service="mail",
+    is_url_scheme=True,
+    build=_build,
+    check=lambda context: _build(context).check(),
+    # Mail servers reply slowly and allow few connections.
+    call_limit=lambda settings: CallLimit(threads=settings.mail_connections, timeout_s=settings.mail_timeout_s),
+    alert_mailer=_alert_mailer,
+)

@@ -1,0 +1,108 @@
+"""Describe Stripe to the shared code."""
+
+import re
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.ports.incoming_webhooks import WebhookSource
+from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.values import Money
+from orderwright.infrastructure.gateways.provider import (
+    MAX_CONNECTIONS,
+    AdapterContext,
+    PaymentFeatures,
+    Provider,
+    ProviderWebhooks,
+    WebhookReader,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from orderwright.domain.reconciliation.exported_payments import ExportedPayment
+    from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
+
+
+def _build(context: AdapterContext) -> "StripeGateway":
+    from orderwright.infrastructure.gateways.stripe.gateway import stripe_gateway
+
+    settings = context.settings
+    if settings.stripe_secret_key is None:
+        raise Misconfigured("`payment_service` is set to `stripe`, but the `stripe_secret_key` setting is missing")
+    gateway = stripe_gateway(
+        settings.stripe_secret_key.get_secret_value(),
+        base_url=settings.stripe_url,
+        bindings=context.bindings,
+        threads=MAX_CONNECTIONS,
+        deadline_s=settings.call_deadline_s,
+    )
+    context.exit_stack.callback(gateway.close)
+    return gateway
+
+
+def _amount_steps() -> tuple[tuple[str, int], ...]:
+    from orderwright.infrastructure.gateways.stripe.amounts import amount_increment
+
+    return tuple((currency, step) for currency in EXPONENTS if (step := amount_increment(currency)) > 1)
+
+
+def _validate(amount: Money, token: str) -> None:
+    from orderwright.infrastructure.gateways.stripe.amounts import validate_payable
+
+    validate_payable(amount, token)
+
+
+def _read_export(file: Path) -> "Iterator[ExportedPayment] | None":
+    from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
+
+    return read_payments(file) if is_csv(file) else None
+
+
+def _webhook_source(secret: str) -> WebhookSource:
+    from orderwright.application.webhook_signatures import verify_signature
+    from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
+
+    def secrets() -> list[str]:
+        return reload_secret(secret).split()
+
+    if not secrets() or not all(re.fullmatch(r"whsec_\S+", value) for value in secrets()):
+        raise Misconfigured("stripe_webhook_secret: each secret must start with whsec_")
+    return WebhookSource(
+        signature_header="Stripe-Signature",
+        secrets=secrets,
+        verify=lambda header, body, valid: verify_signature(header, body, valid, time.time()),
+        parse=parse_webhook,
+    )
+
+
+def _webhook_reader(context: AdapterContext) -> WebhookReader:
+    if not STRIPE.is_selected(context.settings):
+        return WebhookReader(lambda webhook: webhook.order_id)
+    gateway = _build(context)
+    return WebhookReader(gateway.find_order, gateway.list_events)
+
+
+STRIPE: Provider = Provider(
+    name="stripe",
+    service="payment",
+    build=_build,
+    mode=lambda context: _build(context).check(),
+    check=lambda context: _build(context).check_permissions(),
+    max_concurrency=16,  # the shop's checkout shares the account's rate limit, so workers must stay below it
+    payments=PaymentFeatures(
+        max_calls=7,  # three for an operation and four for its status lookup
+        key_window_s=86_400.0,  # /api/idempotent_requests
+        prepaid_token_prefixes=("pi_", "cs_"),
+        reports_state=True,
+        lists_events=True,
+        amount_steps=_amount_steps,
+        validate=_validate,
+        listing=lambda context: _build(context).listing,
+        has_credentials=lambda settings: bool(settings.stripe_secret_key),
+        read_export=_read_export,
+    ),
+    webhooks=ProviderWebhooks(secret_setting="stripe_webhook_secret", source=_webhook_source, reader=_webhook_reader),  # noqa: S106 - a setting's name
+)
