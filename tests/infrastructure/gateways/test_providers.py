@@ -1,0 +1,87 @@
+"""One description is enough for shared code to select, limit and check a new provider."""
+
+from contextlib import ExitStack
+from datetime import timedelta
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.application.ports.health_queries import ServiceHealth
+from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
+from orderwright.application.settings.runtime_settings import EffectiveSettings
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap.process_config import policy, worker_settings
+from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.adapter_selection import build_router, custom_adapter
+from orderwright.infrastructure.gateways.health import check_services
+from orderwright.infrastructure.gateways.provider import (
+    AdapterContext,
+    CallLimit,
+    PaymentFeatures,
+    Provider,
+    ProviderWebhooks,
+    WebhookReader,
+)
+from orderwright.workers.step_worker.settings import ServiceLimit
+
+ADAPTER = object()
+SOURCE = WebhookSource(signature_header="Toy-Signature", secrets=list, verify=lambda *_: None, parse=lambda _: None)
+TOY = Provider(
+    name="toy",
+    service="payment",
+    build=lambda _context: ADAPTER,
+    mode=lambda _context: "test",
+    max_concurrency=3,
+    call_limit=lambda _settings: CallLimit(threads=3, timeout_s=20),
+    payments=PaymentFeatures(max_calls=4, key_window_s=600, prepaid_token_prefixes=("toy_",), reports_state=True),
+    webhooks=ProviderWebhooks(
+        secret_setting="service_token",
+        source=lambda _secret: SOURCE,
+        reader=lambda _context: WebhookReader(lambda webhook: f"order-of-{webhook.about}"),
+    ),
+)
+
+
+@pytest.fixture
+def settings(monkeypatch):
+    """Register and select the toy provider. A real provider also adds its name to the setting's pattern."""
+    monkeypatch.setattr(providers, "PROVIDERS", (*providers.PROVIDERS, TOY))
+    loaded, _ = load({"gateway_url": "http://127.0.0.1:1", "service_token": "secret"}, environment={})
+    return loaded.model_copy(update={"payment_service": "toy"})
+
+
+def test_router_uses_the_adapter_of_a_new_provider(settings):
+    with ExitStack() as exit_stack:
+        router = build_router(settings, exit_stack)
+    assert router.payments is ADAPTER
+    assert router.max_concurrency["payment"] == 3
+
+
+def test_policy_and_worker_use_the_limits_of_a_new_provider(settings):
+    rules = policy(settings)
+    assert (rules.key_window, rules.paid_before, rules.sync_payments) == (timedelta(minutes=10), ("toy_",), True)
+    worker = worker_settings(EffectiveSettings(settings=settings, rates={}), "worker")
+    assert worker.call_limit == timedelta(seconds=25)
+    assert worker.service_limits == {"payment": ServiceLimit(threads=3, timeout_s=25)}
+
+
+def test_health_check_asks_a_new_provider(settings, monkeypatch):
+    assert list(check_services(settings)) == [ServiceHealth("payment", "toy", remark="test mode")]
+    monkeypatch.setattr(providers, "PROVIDERS", (replace(TOY, check=lambda _context: "the key is read-only"),))
+    assert list(check_services(settings)) == [ServiceHealth("payment", "toy", error="the key is read-only")]
+
+
+def test_webhooks_of_a_new_provider_are_received_and_read(settings):
+    assert dict(providers.webhook_sources(settings)) == {"toy": SOURCE}
+    reader = providers.webhook_reader(AdapterContext(settings, ExitStack()))
+    assert reader.find_order(WebhookEvent(service="toy", id="1", kind="paid", about="7")) == "order-of-7"
+    with pytest.raises(Misconfigured, match="`service_token` is set, but `payment_service` is not `toy`"):
+        dict(providers.webhook_sources(settings.model_copy(update={"payment_service": ""})))
+
+
+def test_custom_adapter_loads_from_the_working_directory(tmp_path, monkeypatch):
+    (tmp_path / "adapter_in_working_directory.py").write_text("def create():\n    return 'adapter'\n")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sys.path", [])
+    assert custom_adapter("payment_service", "adapter_in_working_directory:create") == "adapter"
