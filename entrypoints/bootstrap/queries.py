@@ -165,7 +165,7 @@ class Queries:
 
     def tracking_url(self) -> Callable[[str, str], str]:
         """Return the function that builds the tracking links of customer emails."""
-        from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+        from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
         return TrackingLinks(self._settings.tracking_url, self._settings.tracking_urls).url_for
 

@@ -24,7 +24,7 @@ from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
-from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 
 class SmtpNotifier:

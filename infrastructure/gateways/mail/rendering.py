@@ -29,7 +29,7 @@ from orderwright.infrastructure.gateways.mail.template_context import (
     one_line,
 )
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
-from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 ENGLISH = "en"
 MAX_SUBJECT_LENGTH = 200

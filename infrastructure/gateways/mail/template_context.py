@@ -11,7 +11,7 @@ from babel import Locale
 
 from orderwright.domain.order.events import CancelReason
 from orderwright.infrastructure.gateways.mail.locale_formatting import amount
-from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 Variables = Mapping[str, str]
 

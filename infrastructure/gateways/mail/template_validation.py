@@ -13,7 +13,7 @@ from jinja2 import Environment, TemplateSyntaxError, meta, nodes
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer, RenderError
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES, Variables, build_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem, template_files
-from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction"})
 """Variables available in every template."""

@@ -11,7 +11,7 @@ from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, Re
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import check_templates
-from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 from tests.docs.page import ROOT
 
 Write = Callable[[str, str], None]

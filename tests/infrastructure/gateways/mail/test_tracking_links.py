@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 SHOP_URL, ACME_URL = "https://shop.example/parcels/{tracking}", "https://acme.example/?id={tracking}"
 
