@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from functools import cache
 from unicodedata import normalize
 
-from orderwright.application.imports.value_parsers import SCIENTIFIC_NOTATION
+from orderwright.application.amounts import SCIENTIFIC_NOTATION
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
 

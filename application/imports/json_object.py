@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 from decimal import Decimal
 
-from orderwright.application.imports.value_parsers import parse_amount, parse_boolean, parse_quantity
+from orderwright.application.amounts import parse_spreadsheet_amount
+from orderwright.application.imports.value_parsers import parse_boolean, parse_quantity
 from orderwright.domain.errors import CommandRefused
 
 
@@ -38,7 +39,7 @@ class JsonObject:
         return parse_boolean(self.text(key) or "false", self._path + key) if self.has(key) else default
 
     def amount(self, key: str, currency: str) -> int:
-        return parse_amount(self.text(key), currency, self._path + key, ".")
+        return parse_spreadsheet_amount(self.text(key), currency, self._path + key, ".")
 
     def quantity(self, key: str) -> int:
         return parse_quantity(self.text(key), self._path + key, ".")

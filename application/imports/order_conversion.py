@@ -13,9 +13,10 @@ from hashlib import sha256
 from typing import Any
 from unicodedata import normalize
 
+from orderwright.application.amounts import SCIENTIFIC_NOTATION
 from orderwright.application.imports.addresses import billing_address, shipping_address
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, submission_amounts
-from orderwright.application.imports.value_parsers import SCIENTIFIC_NOTATION, parse_date
+from orderwright.application.imports.value_parsers import parse_date
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.application.submission.schema import EMAIL_PATTERN, MAX_PARTS
 from orderwright.domain.errors import CommandRefused

@@ -5,13 +5,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from unicodedata import normalize
 
+from orderwright.application.amounts import parse_spreadsheet_amount
 from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason
 from orderwright.application.imports.value_parsers import (
     check_id,
-    parse_amount,
     parse_boolean,
     parse_currency,
     parse_quantity,
@@ -247,7 +247,9 @@ class TableOrder(ExportedOrder):
         total = 0
         for index in columns or ():
             if cell := row[index]:
-                total += parse_amount(cell, self._currency, self._layout.names[index], self._mapping.decimal, quantity)
+                total += parse_spreadsheet_amount(
+                    cell, self._currency, self._layout.names[index], self._mapping.decimal, quantity
+                )
         return total
 
     def _values(self, field: str) -> list[str]:

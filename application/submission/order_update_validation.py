@@ -1,6 +1,4 @@
-"""Validate changes to an existing order (address, payment token, amount) by the same rules as new orders."""
-
-import re
+"""Validate changes to an existing order (address, payment token) by the same rules as new orders."""
 
 import orjson
 from pydantic import ValidationError
@@ -10,10 +8,7 @@ from orderwright.application.submission.normalization import as_utf8, normalize_
 from orderwright.application.submission.schema import Part, Payment, ShipTo
 from orderwright.application.submission.to_event import to_address
 from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
-from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.values import Address
-
-_AMOUNT = re.compile(r"([0-9]{1,15})(?:[.,]([0-9]+))?", re.ASCII)
 
 
 class _Change(Part):
@@ -43,15 +38,6 @@ def parse_token(text: str) -> str:
     if payment is None or contains_card_data(payment.token):
         raise Refusal([FieldError(field="payment.token", reason=CARD_DATA)])
     return payment.token
-
-
-def parse_amount(text: str, currency: str, field: str = "amount") -> int:
-    """Parse a decimal (`5.00`, `5,00`) or minor units (`500`) into minor units. Raise `Refusal` if it is ambiguous."""
-    match, decimals = _AMOUNT.fullmatch(text.strip()), EXPONENTS[currency]
-    if match is None or (match[2] and len(match[2]) != decimals):
-        example = f"5.{'0' * decimals} or {5 * 10**decimals}" if decimals else "5"
-        raise Refusal([FieldError(field=field, reason=f"is not a valid amount; write {example} for 5 {currency}")])
-    return int(match[1] + (match[2] or ""))
 
 
 def _validate(document: object) -> _Change:

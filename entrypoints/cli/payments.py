@@ -51,15 +51,17 @@ def refund(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
+    from orderwright.application.amounts import parse_decimal_or_minor_units
     from orderwright.application.commands.payments import RefundOrder
-    from orderwright.application.submission import parse_amount
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
     lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
-        minor_units = None if amount is None else parse_amount(amount, handler.currency(encoded), "--amount")
+        minor_units = (
+            None if amount is None else parse_decimal_or_minor_units(amount, handler.currency(encoded), "--amount")
+        )
         request = RefundOrder(order_id, lines=lines, shipping=shipping, amount=minor_units, reason=reason, note=note)
         result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
     return report(cli, request.order_id, result, dry_run=dry_run, duplicate=f"already refunded with the key {key}")

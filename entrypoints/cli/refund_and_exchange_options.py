@@ -1,6 +1,5 @@
 """Options shared by the CLI commands that refund or replace goods."""
 
-import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -74,11 +73,12 @@ def parse_skus(options: list[str] | None) -> dict[int, str]:
 
 def parse_fee(text: str, currency: str) -> int:
     """Return minor units. Decimal places are required, because `5` is 0.05 for `--amount` but 5.00 in the dashboard."""
-    places = EXPONENTS[currency]
-    separator = {0: "", 3: r"\."}.get(places, "[.,]")  # 1,000 could contain a thousands separator
-    if not re.fullmatch(rf"0|[0-9]{{1,15}}{separator}[0-9]{{{places}}}", text):
+    from orderwright.application.amounts import parse_exact_decimal
+
+    if (fee := parse_exact_decimal(text, currency)) is None:
+        places = EXPONENTS[currency]
         raise Usage(f"--fee {text}: write the fee in {currency} with {places} decimal places, such as {5:.{places}f}")
-    return int(re.sub("[.,]", "", text))
+    return fee
 
 
 def read_address(path: Path | None) -> "Address | None":

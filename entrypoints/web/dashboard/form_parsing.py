@@ -11,14 +11,12 @@ from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.validation_errors import Refusal
 from orderwright.domain import id_encoding
-from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
 E = TypeVar("E", bound=StrEnum)
 
 _ID = re.compile(r"[0-9a-f]{32}")
 _UNITS = re.compile(r"[0-9]{1,9}")
-_AMOUNT = re.compile(r"([0-9]{1,12})(?:([.,])([0-9]+))?")
 _POSITION = re.compile(r"[0-9]{1,18}")
 
 
@@ -45,20 +43,6 @@ def whole_number(request: Request, name: str, *, maximum: int) -> int:
     if not _UNITS.fullmatch(text) or int(text) > maximum:
         raise CommandRefused(f"must be a whole number up to {maximum}, without thousands separators", field=name)
     return int(text)
-
-
-def parse_major_units(text: str, currency: str, *, field: str = "amount", allow_zero: bool = False) -> int:
-    """Convert an amount such as `20`, `20.5` or `20,50` to minor units. Reject possible thousands separators."""
-    match, decimals = _AMOUNT.fullmatch(text.strip()), EXPONENTS[currency]
-    whole, separator, fraction = match.groups("") if match else ("", "", "")
-    if not whole or len(fraction) > decimals or (separator == "," and len(fraction) == 3):
-        example = f"1200 or 12.{'5'.ljust(decimals, '0')}" if decimals else "1200"
-        raise CommandRefused(
-            f"enter the amount in {currency} without thousands separators, such as {example}", field=field
-        )
-    if not (amount := int(whole + fraction.ljust(decimals, "0"))) and not allow_zero:
-        raise CommandRefused("must be more than zero", field=field)
-    return amount
 
 
 def field_errors(error: CommandRefused) -> dict[str, str]:

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import orjson
 from werkzeug import Request
 
+from orderwright.application.amounts import parse_decimal_or_minor_units, parse_major_units
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.payments import Collection, CollectPayment, RefundOrder
@@ -25,7 +26,7 @@ from orderwright.application.queries.order_detail import OrderDetail, OrderEvent
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
-from orderwright.application.submission import parse_amount, parse_ship_to
+from orderwright.application.submission import parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
@@ -46,7 +47,6 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     lines,
     note,
     parse_id,
-    parse_major_units,
     whole_number,
 )
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
@@ -394,7 +394,7 @@ def _refund_amount(context: RequestContext, order_id: str) -> int | None:
     if not (major or legacy):
         return None
     currency = context.services.handler.currency(parse_id(order_id))
-    return parse_major_units(major, currency) if major else parse_amount(legacy, currency)
+    return parse_major_units(major, currency) if major else parse_decimal_or_minor_units(legacy, currency)
 
 
 def _submit(context: RequestContext, command: OrderCommand, success: str) -> Redirect:

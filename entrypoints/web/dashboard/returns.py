@@ -7,6 +7,7 @@ from typing import Any
 
 from werkzeug import Request, Response
 
+from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.validation import one_of
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.returns import commands, lost_and_damaged_parcels
@@ -23,7 +24,6 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     note,
     page_position,
     parse_id,
-    parse_major_units,
 )
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult

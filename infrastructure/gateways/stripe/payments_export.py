@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
+from orderwright.application.amounts import parse_grouped_amount
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.files.text_files import TextLines
 from orderwright.domain.currencies import EXPONENTS
@@ -65,27 +66,13 @@ def _parse_payment(row: Mapping[str, str], location: str) -> ExportedPayment:
         )
     return ExportedPayment(
         references=tuple(filter(None, (row["id"], row.get("paymentintent_id")))),
-        amount=Money(amount=_minor_units(row["amount"], currency, f"{location}: Amount"), currency=currency),
-        returned=_minor_units(row.get("amount_refunded") or "0", currency, f"{location}: Amount Refunded"),
+        amount=Money(amount=parse_grouped_amount(row["amount"], currency, f"{location}: Amount"), currency=currency),
+        returned=parse_grouped_amount(row.get("amount_refunded") or "0", currency, f"{location}: Amount Refunded"),
         is_captured=captured,
         is_authorized=not captured and not _NOT_PAID.fullmatch(row["status"]),
         at=_parse_timestamp(row["created"], location),
         description=row.get("description", "")[:_MAX_DESCRIPTION_LENGTH],
     )
-
-
-def _minor_units(text: str, currency: str, location: str) -> int:
-    """Parse an amount into minor units: in EUR, `1,040.50`, `1.040,50` and `1040.5` are all 104050.
-
-    A separator followed by more digits than the currency has decimals is a thousands separator.
-    """
-    exponent = EXPONENTS[currency]
-    decimals = rf"(?:[.,]([0-9]{{1,{exponent}}}))?" if exponent else "(?:[.,]00?)?()"
-    grouped = r"[1-9][0-9]{0,2}(?:[.,'\u2019 \xa0\u202f][0-9]{3}){1,6}?"
-    match = re.fullmatch(rf"([0-9]{{1,18}}|{grouped}){decimals}", text)
-    if match is None:
-        raise CommandRefused(f"must be an amount in {currency}, written as a number such as 1,040.50", field=location)
-    return int(re.sub(r"\D", "", match[1]) + (match[2] or "").ljust(exponent, "0"))
 
 
 def _parse_timestamp(text: str, location: str) -> datetime:

@@ -5,8 +5,9 @@ from datetime import UTC
 import pytest
 
 from orderwright import CommandRefused, Refusal
+from orderwright.application.amounts import parse_spreadsheet_amount
 from orderwright.application.imports.addresses import shipping_address
-from orderwright.application.imports.value_parsers import parse_amount, parse_date
+from orderwright.application.imports.value_parsers import parse_date
 from orderwright.imports import from_amazon, from_shopify, from_shopify_csv, from_woocommerce
 from tests.application.imports.exports import money, sample_rows, shopify_order, shopify_rows, woocommerce_order
 
@@ -150,13 +151,13 @@ def test_amazon_tax_depends_on_the_currency_and_repeated_rows_count_once(currenc
 
 @pytest.mark.parametrize("text", ["1234.5", "1,234.50", "1.234,50 €", "EUR 1'234.50", "1\xa0234,5", "1234.4999999"])
 def test_local_number_formats(text):
-    assert parse_amount(text, "EUR", "price") == 123450
+    assert parse_spreadsheet_amount(text, "EUR", "price") == 123450
 
 
 @pytest.mark.parametrize("text", ["1,234", "1.234", "1.2E+3", "12.05.2026", "10%", "£5.00", "$5", "NaN", "9" * 30])
 def test_doubtful_amounts_are_rejected(text):
     with pytest.raises(CommandRefused):
-        parse_amount(text, "EUR", "price")
+        parse_spreadsheet_amount(text, "EUR", "price")
 
 
 def test_ambiguous_dates_are_not_guessed():

@@ -4,10 +4,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.form_parsing import parse_major_units
 from tests.entrypoints.web.dashboard.browser import Browser, ParsedPage
 from tests.support.shop import drive
 
