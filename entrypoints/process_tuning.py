@@ -2,7 +2,11 @@
 
 import gc
 import resource
+from collections.abc import Mapping
 from contextlib import suppress
+
+MIN_CEILING = 16
+RESERVED_FILES = 256  # for the database, the broker and services with a fixed concurrency limit
 
 
 def tune_gc() -> None:
@@ -25,3 +29,12 @@ def raise_open_file_limit(requested: int) -> int:
         resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
         return allowed
     return soft
+
+
+def fit_to_open_file_limit(ceilings: Mapping[str, int]) -> dict[str, int]:
+    """Lower the concurrency ceilings if the process cannot open a socket for every call."""
+    total_calls = sum(ceilings.values())
+    sockets = raise_open_file_limit(total_calls + RESERVED_FILES) - RESERVED_FILES
+    return {
+        name: min(ceiling, max(MIN_CEILING, ceiling * sockets // total_calls)) for name, ceiling in ceilings.items()
+    }

@@ -1,6 +1,6 @@
 """Health checks for the encryption of personal data and for the master key that protects customers' encryption keys."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
@@ -26,6 +26,21 @@ class WrappedKeys(Protocol):
 class EmailLinks(Protocol):
     def describe_stale(self, limit: int | None) -> tuple[Sequence[str], bool]:
         """Describe the stale links among up to `limit` keys, and say whether those were all keys."""
+
+
+def examine_all(
+    master_key: Callable[[], Iterable[Finding]],
+    links: Callable[[], EmailLinks],
+    *,
+    has_plain_text: bool,
+    verify_all: bool,
+) -> Iterator[Finding]:
+    """Run all encryption checks. The email links are checked only if all data is encrypted and the master key works."""
+    yield from plain_text(found=has_plain_text)
+    findings = list(master_key())
+    yield from findings
+    if not has_plain_text and all(finding.state != "fail" for finding in findings):
+        yield from email_links(links(), verify_all=verify_all)
 
 
 def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *, embedded: bool) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ unresponsive broker cannot block the worker. If that thread's buffer is full, th
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from time import monotonic
 
 import structlog
@@ -42,6 +42,16 @@ def best_effort(send: SendWakeUps, clock: Callable[[], float] = monotonic) -> Se
             log.warning("could not send wake-ups; the relay will retry", reason=error.reason, wake_ups=len(wake_ups))
 
     return send_or_log
+
+
+def skip_paused(send: SendWakeUps, paused_steps: Callable[[], Container[str]]) -> SendWakeUps:
+    """Wrap a sender so that it skips paused steps. The relay wakes their jobs when the pause ends."""
+
+    def send_unpaused(pairs: Iterable[tuple[str, str]]) -> None:
+        paused = paused_steps()
+        send([pair for pair in pairs if pair[0] not in paused])
+
+    return send_unpaused
 
 
 class WakeUpSender:

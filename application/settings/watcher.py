@@ -8,7 +8,8 @@ settings if the store goes back to an older version, for example after a backup 
 
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
+from operator import attrgetter
 from typing import Protocol
 
 import structlog
@@ -29,6 +30,34 @@ class SettingsCache(Protocol):
     def load(self) -> Revision | None: ...
 
     def save(self, revision: Revision) -> None: ...
+
+
+def read_once(
+    open_store: Callable[[], SettingsStore], resolve: Callable[[Revision], EffectiveSettings], cache: SettingsCache
+) -> EffectiveSettings:
+    """Return the newest valid settings from the store or the cache, without watching or caching them."""
+    revisions = [Revision(), cache.load() or Revision()]
+    with suppress(StoreUnavailable), closing(open_store()) as store:
+        revisions.append(store.read())
+    for revision in sorted(revisions, key=attrgetter("version"), reverse=True):
+        with suppress(CommandRefused):
+            return resolve(revision)
+    raise AssertionError("the startup settings must always be valid")
+
+
+def revision_to_restore(cache: Callable[[], SettingsCache], *, uses_etcd: bool) -> Revision:
+    """Return the cached settings with which `settings restore` repairs etcd. Raises `CommandRefused`."""
+    if not uses_etcd:
+        raise CommandRefused(
+            "`settings restore` applies only to etcd, but your settings are stored in PostgreSQL. After "
+            "restoring a database backup, check `settings history` and reapply any lost changes"
+        )
+    cached = cache().load()
+    if cached is None:
+        raise CommandRefused(
+            "no settings are cached on this host, so none can be restored; check the `data_dir` setting"
+        )
+    return cached
 
 
 class SettingsWatcher:

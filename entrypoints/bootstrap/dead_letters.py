@@ -6,14 +6,13 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.domain.errors import CommandRefused, UndecodableMessage
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
 from orderwright.entrypoints.bootstrap.queue_names import INTAKE_QUEUE, QUEUES
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.wakeups import decode_wakeups
+from orderwright.infrastructure.messaging.wakeups import validate_wakeups
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
@@ -55,28 +54,8 @@ def validate_message(inbound: Inbound) -> str:
     error = json_only(BrokerSettings(url="memory://").body_limit)(inbound)
     if error is not None:
         raise CommandRefused(error)
-    return _validate_orders(inbound) if inbound.queue == INTAKE_QUEUE else _validate_wake_ups(inbound)
+    if inbound.queue != INTAKE_QUEUE:
+        return validate_wakeups(inbound.body)
+    from orderwright.workers.intake.consumer import validate_orders
 
-
-def _validate_orders(inbound: Inbound) -> str:
-    from orderwright.application.submission import Refusal
-    from orderwright.workers.intake.consumer import parse_message
-
-    message = parse_message(inbound)
-    refusals = [part for part in message.parts if isinstance(part, Refusal)]
-    if refusals:
-        problems = "; ".join(f"{error.field}: {error.reason}" for refusal in refusals for error in refusal.errors)
-        raise CommandRefused(f"{len(refusals)} of {len(message.parts)} orders are invalid: {problems[:500]}")
-    ids = ", ".join(order.order_id for order in message.orders()[:3])
-    more = f" and {len(message.parts) - 3} more" if len(message.parts) > 3 else ""
-    return f"would be accepted: {ids}{more} (existing orders are not changed)"
-
-
-def _validate_wake_ups(inbound: Inbound) -> str:
-    try:
-        batch = decode_wakeups(inbound.body)
-    except UndecodableMessage as error:
-        raise CommandRefused(error.reason) from None
-    if batch.step not in set(Step):
-        raise CommandRefused(f"step {batch.step!r} is unknown to this version of Orderwright")
-    return f"would notify the workers to run the {batch.step} step for {len(batch.orders)} orders"
+    return validate_orders(inbound)

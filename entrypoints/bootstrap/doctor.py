@@ -23,6 +23,7 @@ from orderwright.application.doctor import (
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.queries import attention_health_findings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+from orderwright.entrypoints.bootstrap.storage import Storage
 
 
 def health_checks(
@@ -62,7 +63,12 @@ def health_checks(
         bottleneck=lambda: bottleneck.examine(runtime.queries.pipeline.bottleneck()),
         planning=lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
         outbox=lambda: outbox.examine(storage.outbox()),
-        encryption=lambda: _encryption(runtime, embedded=embedded, verify_all=verify_all),
+        encryption=lambda: encryption.examine_all(
+            lambda: _master_key(storage, embedded=embedded),
+            runtime.customers.email_links,
+            has_plain_text=storage.diagnosis().has_plain_text(),
+            verify_all=verify_all,
+        ),
         guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
         webhooks=lambda: incoming_webhooks.examine(runtime.webhooks.inbox()),
         outgoing_webhooks=lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
@@ -85,12 +91,6 @@ def health_checks(
     )
 
 
-def _encryption(runtime: Runtime, *, embedded: bool, verify_all: bool) -> Iterator[Finding]:
-    storage = runtime.storage
-    has_plain_text = storage.diagnosis().has_plain_text()
-    yield from encryption.plain_text(found=has_plain_text)
+def _master_key(storage: Storage, *, embedded: bool) -> Iterator[Finding]:
     keys = storage.unchecked_key_store()
-    findings = list(encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded))
-    yield from findings
-    if not has_plain_text and all(finding.state != "fail" for finding in findings):
-        yield from encryption.email_links(runtime.customers.email_links(), verify_all=verify_all)
+    return encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded)

@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from orderwright.application.privacy.restored_after_erasure import RepeatedErasures
 
 ERASURE_LOG_FILE = "forgotten.jsonl"
-REWRAP_BATCH_SIZE = 1_000
 
 
 class Customers:
@@ -119,13 +118,12 @@ class Customers:
 
     def rewrap(self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]) -> int:
         """Rewrap all keys with the current master key and return the number changed."""
-        key_store, keys = self._storage.key_store(), self._storage.person_keys()
-        done = 0
-        while not stopping() and (rows := keys.needing_rewrap(key_store.masters.current, REWRAP_BATCH_SIZE)):
-            done += keys.rewrap(rows, [key_store.rewrap(row) for row in rows])
-            on_progress(done, done)
-        self.erasure_log().rewrap()
-        return done
+        from orderwright.application.privacy.key_rotation import rewrap_keys
+
+        store, keys = self._storage.key_store(), self._storage.person_keys()
+        return rewrap_keys(
+            keys, store.masters.current, store.rewrap, self.erasure_log(), on_progress=on_progress, stopping=stopping
+        )
 
     def _orders(self, *, scan_events: bool = False) -> "OrderReader":
         from orderwright.application.privacy.customer_orders import OrderReader

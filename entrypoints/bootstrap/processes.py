@@ -7,16 +7,16 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.engine.wakeups import skip_paused
 from orderwright.application.ports.messaging import Inbound
+from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap.postgres_durability_check import log_durability
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, check_business_rules, default_name
 from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
-from orderwright.entrypoints.bootstrap.recovery import start_repeating_erasures
-from orderwright.entrypoints.bootstrap.worker_process import WorkerProcess, build_worker_process
+from orderwright.entrypoints.bootstrap.worker_process import build_worker_process
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
@@ -24,6 +24,7 @@ from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.relay.partition_assignment import RelayAssigner
 from orderwright.workers.relay.relay import Relay
+from orderwright.workers.step_worker.process import WorkerProcess
 
 if TYPE_CHECKING:
     from orderwright.application.intake.accept import Intake
@@ -67,7 +68,9 @@ def step_worker(
         telemetry=runtime.monitoring.worker_telemetry(),
         heartbeat=heartbeat,
     )
-    process.worker.lease.on_acquired = lambda: start_repeating_erasures(runtime)  # a new timeline ends every lease
+    process.worker.lease.on_acquired = lambda: start_repeating_erasures(  # a new timeline ends every lease
+        runtime.storage.store().restores, runtime.customers.erasure_log, runtime.customers.repeat_erasures
+    )
     return process
 
 
@@ -79,7 +82,7 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
     live = runtime.live_settings.watcher()
     return Intake(
         runtime.storage.store(),
-        _unpaused_wake_ups(runtime),
+        skip_paused(runtime.messaging.wakeup_sender(), lambda: live.current().paused),
         runtime.policy(),
         key_store=runtime.storage.key_store(),
         actor=actor,
@@ -194,14 +197,3 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: Heart
 
     runtime.live_settings.watcher().on_change(apply_settings)
     return process
-
-
-def _unpaused_wake_ups(runtime: "Runtime") -> SendWakeUps:
-    """Return a wake-up sender that skips paused steps. The relay wakes their jobs when the pause ends."""
-    send_wakeups, live = runtime.messaging.wakeup_sender(), runtime.live_settings.watcher()
-
-    def unpaused(pairs: Iterable[tuple[str, str]]) -> None:
-        paused = live.current().paused
-        send_wakeups([pair for pair in pairs if pair[0] not in paused])
-
-    return unpaused

@@ -1,6 +1,5 @@
 """Build the components that update and rebuild read models, including custom projections listed in the settings."""
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
@@ -11,9 +10,9 @@ from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import AppendListener
-from orderwright.application.projections.projection import Projection, instantiate
-from orderwright.application.user_code import import_object
-from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.application.projections.catalog import load_custom, require_tables, require_unused
+from orderwright.application.projections.projection import Projection
+from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres import projections
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models
 from orderwright.infrastructure.postgres.projections.diff import TableDiff, diff
@@ -96,38 +95,17 @@ class Projections:
     def drop(self, name: str, *, keep_live: bool) -> None:
         if keep_live:
             self.status([name])  # rejects an unknown name
-        elif name in {model.name for model in self._select(None)}:
-            raise CommandRefused(
-                f"cannot drop the projection {name}, because it is in use. To drop a custom projection, first remove "
-                "it from the `projections` setting. To keep the live tables and drop only their rebuild and rollback "
-                "copies, use --keep-live"
-            )
+        else:
+            require_unused(name, self._select(None))
         drop(self._direct, name, keep_live=keep_live)
 
     @cached_property
     def _custom(self) -> list[Projection]:
-        custom = [_load(path) for path in dict.fromkeys(self._paths)]
-        models = [*READ_MODELS.values(), *custom]
-        names = Counter(f"projection name {name}" for name in [*RETIRED_NAMES, *(model.name for model in models)])
-        names.update(f"table name {table.name}" for model in models for table in model.tables)
-        if repeated := [name for name, count in names.items() if count > 1]:
-            raise Misconfigured(f"projections: the {repeated[0]} is already in use; choose another")
-        return custom
+        return load_custom(self._paths, READ_MODELS.values(), RETIRED_NAMES)
 
     def _select(self, names: Iterable[str] | None) -> list[Projection]:
         return read_models(names, self._custom)
 
     def _one(self, name: str) -> Projection:
-        if name in RETIRED_NAMES:
-            raise CommandRefused(
-                f"this command does not apply to {name}: that read model has no tables, because its data comes "
-                "directly from the events"
-            )
+        require_tables(name, RETIRED_NAMES)
         return self._select([name])[0]
-
-
-def _load(path: str) -> Projection:
-    try:
-        return instantiate(import_object(path))
-    except Exception as error:  # third-party code can raise anything
-        raise Misconfigured(f"projections: {path} cannot be loaded: {type(error).__name__}: {error}") from error

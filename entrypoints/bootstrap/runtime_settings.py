@@ -1,10 +1,9 @@
 """Build the components that store, edit, watch and cache the settings that can change without a restart."""
 
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
 from functools import partial
 from hashlib import sha256
-from operator import attrgetter
 from threading import Lock
 from uuid import uuid4
 
@@ -12,8 +11,7 @@ from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.editor import SettingsEditor
 from orderwright.application.settings.runtime_settings import EffectiveSettings, effective, validate_overrides
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.application.settings.watcher import SettingsWatcher
-from orderwright.domain.errors import CommandRefused, StoreUnavailable
+from orderwright.application.settings.watcher import SettingsWatcher, read_once, revision_to_restore
 from orderwright.entrypoints.bootstrap.lease_and_settings_stores import etcd_identity, etcd_settings, settings_store
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings, database_identity
@@ -51,13 +49,7 @@ class LiveSettings:
 
     def current(self) -> EffectiveSettings:
         """Read the current settings once, without watching or caching them. Intended for short-lived commands."""
-        revisions = [Revision(), self.cache().load() or Revision()]
-        with suppress(StoreUnavailable), closing(self._open_store()) as store:
-            revisions.append(store.read())
-        for revision in sorted(revisions, key=attrgetter("version"), reverse=True):
-            with suppress(CommandRefused):
-                return self.effective(revision)
-        raise AssertionError("the startup settings must always be valid")
+        return read_once(self._open_store, self.effective, self.cache())
 
     def editor(self) -> SettingsEditor:
         """Return the editor that operators use to change settings."""
@@ -72,16 +64,7 @@ class LiveSettings:
 
     def restore(self, *, who: str, why: str) -> Revision:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
-        if self._settings.coordination_url is None:
-            raise CommandRefused(
-                "`settings restore` applies only to etcd, but your settings are stored in PostgreSQL. After "
-                "restoring a database backup, check `settings history` and reapply any lost changes"
-            )
-        cached = self.cache().load()
-        if cached is None:
-            raise CommandRefused(
-                "no settings are cached on this host, so none can be restored; check the `data_dir` setting"
-            )
+        cached = revision_to_restore(self.cache, uses_etcd=self._settings.coordination_url is not None)
         with closing(etcd_settings(self._settings)) as store:
             return store.restore(cached, who=who, why=why, request=uuid4().hex)
 

@@ -11,7 +11,8 @@ from pydantic import BaseModel, ConfigDict, Field, StringConstraints, Validation
 
 from orderwright.application.ports.messaging import Outbound, Publisher, WakeUpBatch
 from orderwright.domain import id_encoding
-from orderwright.domain.errors import UndecodableMessage
+from orderwright.domain.errors import CommandRefused, UndecodableMessage
+from orderwright.domain.process.jobs import Step
 
 MAX_ORDERS = 1_000
 MAX_BYTES = 262_144
@@ -79,6 +80,17 @@ def decode_wakeups(body: bytes) -> WakeUpBatch:
             f"the message that notifies workers of ready jobs is invalid: {_first_error(invalid)}"
         ) from None
     return WakeUpBatch(step=payload.step, orders=payload.orders)
+
+
+def validate_wakeups(body: bytes) -> str:
+    """Describe what a worker would do with a message. Raises `CommandRefused` if it is invalid."""
+    try:
+        batch = decode_wakeups(body)
+    except UndecodableMessage as error:
+        raise CommandRefused(error.reason) from None
+    if batch.step not in set(Step):
+        raise CommandRefused(f"step {batch.step!r} is unknown to this version of Orderwright")
+    return f"would notify the workers to run the {batch.step} step for {len(batch.orders)} orders"
 
 
 def _first_error(invalid: ValidationError) -> str:

@@ -39,7 +39,7 @@ from orderwright.application.submission import (
     parse_order,
     unreadable,
 )
-from orderwright.domain.errors import BrokerUnavailable, IntakeClosed, StoreUnavailable
+from orderwright.domain.errors import BrokerUnavailable, CommandRefused, IntakeClosed, StoreUnavailable
 from orderwright.workers.intake.replies import ReplySender, can_reply
 
 log = structlog.get_logger()
@@ -236,6 +236,18 @@ class IntakeConsumer:
             log.warning("could not dead-letter a message; requeuing it", reason=error.reason)
             self._stop.wait(PAUSE_S)  # no backoff, because later orders are waiting too
             inbound.release()
+
+
+def validate_orders(inbound: Inbound) -> str:
+    """Describe what the consumer would do with a message. Raises `CommandRefused` if an order is invalid."""
+    message = parse_message(inbound)
+    refusals = [part for part in message.parts if isinstance(part, Refusal)]
+    if refusals:
+        problems = "; ".join(f"{error.field}: {error.reason}" for refusal in refusals for error in refusal.errors)
+        raise CommandRefused(f"{len(refusals)} of {len(message.parts)} orders are invalid: {problems[:500]}")
+    ids = ", ".join(order.order_id for order in message.orders()[:3])
+    more = f" and {len(message.parts) - 3} more" if len(message.parts) > 3 else ""
+    return f"would be accepted: {ids}{more} (existing orders are not changed)"
 
 
 def parse_message(inbound: Inbound) -> ParsedMessage:

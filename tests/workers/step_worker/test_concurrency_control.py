@@ -16,7 +16,7 @@ from orderwright.domain.errors import RateLimited
 from orderwright.domain.outside import Refused
 from orderwright.entrypoints import process_tuning
 from orderwright.entrypoints.bootstrap.process_config import worker_settings
-from orderwright.entrypoints.bootstrap.worker_process import fit_to_open_file_limit
+from orderwright.entrypoints.process_tuning import fit_to_open_file_limit
 from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.waiting import await_that

@@ -1,0 +1,45 @@
+"""Load the custom projections, and decide which projections an operator's command may change."""
+
+from collections import Counter
+from collections.abc import Collection, Iterable
+
+from orderwright.application.projections.projection import Projection, instantiate
+from orderwright.application.user_code import import_object
+from orderwright.domain.errors import CommandRefused, Misconfigured
+
+
+def load_custom(paths: Iterable[str], built_in: Iterable[Projection], retired: Iterable[str]) -> list[Projection]:
+    """Import the projections that `paths` name. Raises `Misconfigured` if one fails to load or reuses a name."""
+    custom = [_load(path) for path in dict.fromkeys(paths)]
+    models = [*built_in, *custom]
+    names = Counter(f"projection name {name}" for name in [*retired, *(model.name for model in models)])
+    names.update(f"table name {table.name}" for model in models for table in model.tables)
+    if repeated := [name for name, count in names.items() if count > 1]:
+        raise Misconfigured(f"projections: the {repeated[0]} is already in use; choose another")
+    return custom
+
+
+def require_unused(name: str, in_use: Iterable[Projection]) -> None:
+    """Raise `CommandRefused` if the projection is in use, so that its live tables must not be dropped."""
+    if name in {model.name for model in in_use}:
+        raise CommandRefused(
+            f"cannot drop the projection {name}, because it is in use. To drop a custom projection, first remove "
+            "it from the `projections` setting. To keep the live tables and drop only their rebuild and rollback "
+            "copies, use --keep-live"
+        )
+
+
+def require_tables(name: str, retired: Collection[str]) -> None:
+    """Raise `CommandRefused` for a read model that no longer has tables."""
+    if name in retired:
+        raise CommandRefused(
+            f"this command does not apply to {name}: that read model has no tables, because its data comes "
+            "directly from the events"
+        )
+
+
+def _load(path: str) -> Projection:
+    try:
+        return instantiate(import_object(path))
+    except Exception as error:  # third-party code can raise anything
+        raise Misconfigured(f"projections: {path} cannot be loaded: {type(error).__name__}: {error}") from error

@@ -1,0 +1,47 @@
+"""Repeat the erasures that a restore or failover may have undone, without waiting for `orderwright recover`."""
+
+import threading
+from collections.abc import Callable
+from datetime import datetime
+from typing import TYPE_CHECKING, Protocol
+
+import structlog
+
+from orderwright.application.dead_letters.action_types import Operator
+from orderwright.domain.errors import OrderwrightError
+
+if TYPE_CHECKING:
+    from orderwright.application.privacy.erasure_log import ErasureLog
+    from orderwright.application.privacy.restored_after_erasure import RepeatedErasures
+
+log = structlog.get_logger()
+
+
+class Restores(Protocol):
+    """The database's record of restores and failovers."""
+
+    def erasures_to_repeat(self) -> tuple[datetime, datetime] | None:
+        """Return the period whose erasures may have been undone, or None."""
+        ...
+
+    def mark_erasures_repeated(self, at: datetime) -> None: ...
+
+
+def start_repeating_erasures(
+    restores: Restores,
+    erasure_log: Callable[[], "ErasureLog"],
+    repeat_erasures: Callable[[Operator], "RepeatedErasures"],
+) -> None:
+    """Repeat the erasures in a background thread, if a restore or failover that nobody has handled may have undone one."""
+
+    def repeat(since: datetime, at: datetime) -> None:
+        try:
+            if any(since <= entry.at <= at for entry in erasure_log().entries()):
+                result = repeat_erasures(Operator(by="recovery", reason="database restored"))
+                log.warning("repeated erasures after a restore", count=result.customers, advice=[*result.warnings()])
+                restores.mark_erasures_repeated(at)
+        except (OrderwrightError, OSError) as error:
+            log.warning("cannot repeat erasures after a restore; run `orderwright recover`", reason=str(error))
+
+    if period := restores.erasures_to_repeat():
+        threading.Thread(target=repeat, args=period, name="repeat-erasures", daemon=True).start()
