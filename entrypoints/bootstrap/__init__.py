@@ -10,16 +10,17 @@ from typing import TYPE_CHECKING
 from orderwright.entrypoints.lazy_imports import loader
 
 if TYPE_CHECKING:
+    from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
     from orderwright.entrypoints.bootstrap import processes
     from orderwright.entrypoints.bootstrap.broker_admin import broker_definitions
-    from orderwright.entrypoints.bootstrap.database_migrations import Migrations, migration_sql
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime
     from orderwright.entrypoints.bootstrap.process_config import settings_of
     from orderwright.entrypoints.bootstrap.projections import Projections
-    from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
+    from orderwright.infrastructure.messaging.wakeups import QUEUES
     from orderwright.infrastructure.outbox import writer as outbox_writer
+    from orderwright.infrastructure.postgres.migration_files import migration_sql
     from orderwright.infrastructure.serialization.json_schemas import export_schemas
     from orderwright.infrastructure.tls_warning import is_local_host
 
@@ -27,7 +28,6 @@ __all__ = [
     "DEAD_QUEUE",
     "INTAKE_QUEUE",
     "QUEUES",
-    "Migrations",
     "Projections",
     "Runtime",
     "broker_definitions",
@@ -48,9 +48,10 @@ __getattr__ = loader(
         "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),
         "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
-        "entrypoints.bootstrap.queue_names": ("DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"),
+        "application.ports.messaging": ("DEAD_QUEUE", "INTAKE_QUEUE"),
+        "infrastructure.messaging.wakeups": ("QUEUES",),
+        "infrastructure.postgres.migration_files": ("migration_sql",),
         "entrypoints.bootstrap.dependency_container": ("Runtime",),
-        "entrypoints.bootstrap.database_migrations": ("Migrations", "migration_sql"),
         "entrypoints.bootstrap.projections": ("Projections",),
         "entrypoints.bootstrap.process_config": ("settings_of",),
     },

@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.files.text_files import read_text
+from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.domain.process.jobs import Step
-from orderwright.entrypoints.bootstrap.messaging import Messaging
-from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import Definitions, definitions, role_permissions
-from orderwright.infrastructure.messaging.wakeups import queue_of
+from orderwright.infrastructure.messaging.wakeups import QUEUES, queue_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
+    from orderwright.infrastructure.messaging.broker import Broker
     from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult
 
 STEP_QUEUES = [queue_of(step) for step in Step]
@@ -27,8 +27,8 @@ MIN_PASSWORD_LENGTH = 16
 class BrokerAdmin:
     """Creates and inspects the broker's queues."""
 
-    def __init__(self, messaging: Messaging) -> None:
-        self._messaging = messaging
+    def __init__(self, broker: "Callable[[], Broker]") -> None:
+        self._broker = broker
 
     def setup(self, wait_s: float = 0.0) -> list[tuple[str, bool]]:
         """Create missing queues and return (name, was created) pairs. Waits up to `wait_s` for the broker."""
@@ -43,27 +43,27 @@ class BrokerAdmin:
 
     def _make_queues(self) -> list[tuple[str, bool]]:
         names = [*QUEUES, DEAD_QUEUE]
-        with self._messaging.broker().publisher() as publisher:
+        with self._broker().publisher() as publisher:
             missing = {queue for queue in names if publisher.depth(queue) is None}
             publisher.declare(names)
         return [(queue, queue in missing) for queue in names]
 
     def depths(self) -> dict[str, int | None]:
         """Return the number of messages per queue, or None for a missing queue."""
-        with self._messaging.broker().publisher() as publisher:
+        with self._broker().publisher() as publisher:
             return {queue: publisher.depth(queue) for queue in (*QUEUES, DEAD_QUEUE)}
 
     def unencrypted_hosts(self) -> tuple[str, ...]:
-        return self._messaging.broker().settings.unencrypted_hosts
+        return self._broker().settings.unencrypted_hosts
 
     def guest_hosts(self) -> tuple[str, ...]:
-        return self._messaging.broker().settings.guest_hosts
+        return self._broker().settings.guest_hosts
 
     def check(self) -> "Iterator[CheckResult]":
         """Check that the queues exist and are configured correctly."""
         from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult, inspect_amqp
 
-        broker = self._messaging.broker()
+        broker = self._broker()
         names = [*QUEUES, DEAD_QUEUE]
         if broker.settings.kind == "amqp":
             yield from inspect_amqp(broker.settings, names)

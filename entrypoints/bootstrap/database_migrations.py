@@ -3,7 +3,6 @@
 from functools import partial
 
 from orderwright.infrastructure.postgres import grants, migrate, schema_check
-from orderwright.infrastructure.postgres.migration_files import read_migrations
 
 
 class Migrations:
@@ -19,8 +18,3 @@ class Migrations:
         self.grant = partial(grants.grant, dsn)
         self.revoke = partial(grants.revoke, dsn)
         self.grants_script = partial(grants.script, dsn)
-
-
-def migration_sql() -> list[tuple[str, str]]:
-    """Return the name and SQL of every migration, without connecting to a database."""
-    return [(migration.name, migration.sql) for migration in read_migrations()]

@@ -4,15 +4,14 @@ from collections.abc import Iterable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.ports.messaging import INTAKE_QUEUE, Inbound
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
-from orderwright.entrypoints.bootstrap.queue_names import INTAKE_QUEUE, QUEUES
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.wakeups import validate_wakeups
+from orderwright.infrastructure.messaging.wakeups import QUEUES, validate_wakeups
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager

@@ -38,7 +38,7 @@ class Runtime:
         self.storage = Storage(settings, exit_stack)
         self.monitoring = Monitoring(settings, exit_stack)
         self.messaging = Messaging(settings, self.storage, exit_stack)
-        self.broker_admin = BrokerAdmin(self.messaging)
+        self.broker_admin = BrokerAdmin(self.messaging.broker)
         self.coordination = Coordination(settings, self.storage, exit_stack)
         self.live_settings = LiveSettings(settings, self.storage, exit_stack)
         self.breakers = BreakerFactory(settings, self.storage, self.live_settings, exit_stack)

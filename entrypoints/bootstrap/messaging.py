@@ -6,12 +6,12 @@ from threading import Lock
 from typing import TYPE_CHECKING
 
 from orderwright.application.engine.wakeups import SendWakeUps, best_effort
+from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, QUEUES
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.wakeups import WakeUps
+from orderwright.infrastructure.messaging.wakeups import QUEUES, WakeUps
 
 if TYPE_CHECKING:
     from orderwright.infrastructure.messaging.broker import Broker

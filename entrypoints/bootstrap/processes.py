@@ -8,14 +8,13 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.wakeups import skip_paused
-from orderwright.application.ports.messaging import Inbound
+from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
 from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap.postgres_durability_check import log_durability
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, check_business_rules, default_name
-from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.entrypoints.bootstrap.worker_process import build_worker_process
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender

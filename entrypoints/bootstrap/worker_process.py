@@ -12,11 +12,11 @@ from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
+from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, worker_settings
-from orderwright.entrypoints.bootstrap.queue_names import DEAD_QUEUE
 from orderwright.entrypoints.process_tuning import fit_to_open_file_limit, tune_gc
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.broker import Broker

@@ -9,7 +9,7 @@ from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
 
-from orderwright.application.ports.messaging import Outbound, Publisher, WakeUpBatch
+from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound, Publisher, WakeUpBatch
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.domain.process.jobs import Step
@@ -27,6 +27,10 @@ StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z_]{0,31}\z")]
 def queue_of(step: str) -> str:
     """Return the name of the queue that a step's workers consume."""
     return f"ow_{step}"
+
+
+QUEUES = (*(queue_of(step) for step in Step), INTAKE_QUEUE)
+"""All queues except the dead-letter queue."""
 
 
 class WakeUps:

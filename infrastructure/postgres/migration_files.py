@@ -67,6 +67,11 @@ def newest_migration() -> int:
     return read_migrations()[-1].version
 
 
+def migration_sql() -> list[tuple[str, str]]:
+    """Return the name and SQL of every migration, without connecting to a database."""
+    return [(migration.name, migration.sql) for migration in read_migrations()]
+
+
 def _read(item: Traversable) -> Migration:
     match = FILE_NAME.fullmatch(item.name)
     if match is None or int(match[1]) == 0:
