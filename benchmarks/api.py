@@ -22,7 +22,7 @@ from benchmarks.submission import order_lines, submitted_per_s
 from orderwright import Accepted, Client
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.api_dependencies import api_tokens
+from orderwright.entrypoints.bootstrap.web import api_tokens
 
 COPIES_PER_STATEMENT = 50  # few enough to sort in memory
 

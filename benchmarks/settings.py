@@ -23,7 +23,7 @@ from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from orderwright.application.ports.settings_store import SettingsStore
 from orderwright.application.settings.startup_settings import load
-from orderwright.entrypoints.bootstrap.lease_and_settings_stores import settings_store
+from orderwright.entrypoints.bootstrap.coordination import settings_store
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.waiting import await_that
 

@@ -12,12 +12,12 @@ from orderwright.entrypoints.lazy_imports import loader
 if TYPE_CHECKING:
     from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
     from orderwright.entrypoints.bootstrap import processes
-    from orderwright.entrypoints.bootstrap.broker_admin import broker_definitions
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime
     from orderwright.entrypoints.bootstrap.process_config import settings_of
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
+    from orderwright.infrastructure.messaging.admin import broker_definitions
     from orderwright.infrastructure.messaging.wakeups import QUEUES
     from orderwright.infrastructure.outbox import writer as outbox_writer
     from orderwright.infrastructure.postgres.migration_files import migration_sql
@@ -47,7 +47,7 @@ __getattr__ = loader(
         "infrastructure.embedded.shared_server": ("stop_left_behind",),
         "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),
-        "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
+        "infrastructure.messaging.admin": ("broker_definitions",),
         "application.ports.messaging": ("DEAD_QUEUE", "INTAKE_QUEUE"),
         "infrastructure.messaging.wakeups": ("QUEUES",),
         "infrastructure.postgres.migration_files": ("migration_sql",),

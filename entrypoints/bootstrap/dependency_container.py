@@ -11,19 +11,15 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap import process_config
 from orderwright.entrypoints.bootstrap.alerts import Alerts
-from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
-from orderwright.entrypoints.bootstrap.broker_admin import BrokerAdmin
-from orderwright.entrypoints.bootstrap.database_maintenance import Maintenance
-from orderwright.entrypoints.bootstrap.dead_letters import dead_letter_manager
+from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, Coordination, LiveSettings
 from orderwright.entrypoints.bootstrap.external_services import Gateway, Webhooks
-from orderwright.entrypoints.bootstrap.lease_and_settings_stores import Coordination
-from orderwright.entrypoints.bootstrap.messaging import Messaging
+from orderwright.entrypoints.bootstrap.messaging import Messaging, dead_letter_manager
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring
 from orderwright.entrypoints.bootstrap.outgoing_webhooks import OutgoingWebhooks
 from orderwright.entrypoints.bootstrap.privacy import Customers
 from orderwright.entrypoints.bootstrap.queries import Queries
-from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
-from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.entrypoints.bootstrap.storage import Maintenance, Storage
+from orderwright.infrastructure.messaging.admin import BrokerAdmin
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager

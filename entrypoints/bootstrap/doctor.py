@@ -1,7 +1,9 @@
 """Connect the health checks of `orderwright doctor` to the database, broker and services that they inspect."""
 
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
     Checks,
     bottleneck,
@@ -22,8 +24,11 @@ from orderwright.application.doctor import (
 )
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.queries import attention_health_findings
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget
+from orderwright.workers.alerts.worker import AlertWorker
 
 
 def health_checks(
@@ -94,3 +99,26 @@ def health_checks(
 def _master_key(storage: Storage, *, embedded: bool) -> Iterator[Finding]:
     keys = storage.unchecked_key_store()
     return encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded)
+
+
+def health_scanner(settings: Settings) -> HealthScanner:
+    """Build a scanner that opens new connections for each scan."""
+
+    @contextmanager
+    def connect() -> Iterator[ScanTarget]:
+        with Runtime(settings) as runtime:
+            yield ScanTarget(health_checks(runtime), runtime.alerts.database_directory)
+
+    return HealthScanner(connect, settings.data_dir)
+
+
+def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> AlertWorker:
+    """Build the alert worker. Raises `Misconfigured` if no recipient or mail server is set."""
+    settings = runtime.settings
+    return AlertWorker(
+        runtime.alerts,
+        runtime.coordination.leases,
+        hour=settings.alert_hour,
+        run_scan=health_scanner(settings).scan,
+        heartbeat=heartbeat,
+    )

@@ -8,7 +8,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.outgoing_webhooks import OutgoingWebhookStore, WebhookClient
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.lease_and_settings_stores import Coordination
+from orderwright.entrypoints.bootstrap.coordination import Coordination
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:

@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
+from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, LiveSettings
 from orderwright.entrypoints.bootstrap.process_config import policy
-from orderwright.entrypoints.bootstrap.runtime_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:

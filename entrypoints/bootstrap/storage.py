@@ -4,26 +4,35 @@ If `database_url` is not set, this module starts an embedded PostgreSQL server i
 the same data directory use that server. The last process to exit stops the server.
 """
 
+from typing import TYPE_CHECKING
+from urllib.parse import quote, urlencode
+
+from psycopg.conninfo import conninfo_to_dict
+
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.entrypoints.bootstrap.process_config import policy
+
+if TYPE_CHECKING:
+    from orderwright.application.engine.job_queue_repair import Progress, RebuildResult
 from collections.abc import Mapping
 from contextlib import ExitStack
+from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
 
 from orderwright.application.diagnostics.schema_defects import summarize_migrations
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.health_queries import PoolerStatus
-from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.database_migrations import Migrations
-from orderwright.entrypoints.bootstrap.postgres_durability_check import require_durability
 from orderwright.infrastructure.embedded.shared_server import embedded_server
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
-from orderwright.infrastructure.postgres import migrate
+from orderwright.infrastructure.postgres import grants, migrate, schema_check
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
 from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
+from orderwright.infrastructure.postgres.durability_check import require_durability
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, PostgresPersonKeys
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -33,8 +42,23 @@ if TYPE_CHECKING:
     from orderwright.application.ports.shipping_labels import LabelFiles
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections
-    from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
     from orderwright.infrastructure.embedded import EmbeddedPostgres
+    from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
+
+
+class Migrations:
+    """The migration runner on one database."""
+
+    def __init__(self, dsn: str) -> None:
+        self.up = partial(migrate.up, dsn)
+        self.status = partial(migrate.status, dsn)
+        self.check = partial(migrate.check, dsn)
+        self.defects = partial(schema_check.defects, dsn)
+        self.verify = partial(schema_check.verify, dsn)
+        self.wait = partial(migrate.wait, dsn)
+        self.grant = partial(grants.grant, dsn)
+        self.revoke = partial(grants.revoke, dsn)
+        self.grants_script = partial(grants.script, dsn)
 
 
 class Storage:
@@ -186,7 +210,7 @@ class Storage:
 
     def read_models(self) -> "ReplicaRouter":
         """Return the router for read model queries."""
-        from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
+        from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
 
         with self._lock:
             if self._read_models is None:
@@ -202,3 +226,34 @@ class Storage:
         if not self.diagnosis().is_pooled():
             return "none"
         return "in the way" if HealthQueries(self.direct_dsn()).is_pooled() else "passed by"
+
+
+class Maintenance:
+    def __init__(self, settings: Settings, storage: Storage) -> None:
+        self._settings = settings
+        self._storage = storage
+        self.migrations = storage.migrations
+        self.projections = storage.projections
+        self.restart_embedded_database = storage.restart_embedded
+
+    def require_schema(self) -> None:
+        """Migrate the embedded database. Raises `Misconfigured` if an external one has pending migrations."""
+        self._storage.migrated_dsn()
+
+    def ping(self, timeout_s: float) -> None:
+        """Raise `StoreUnavailable` unless the database responds in time."""
+        self._storage.store().ping(timeout_s)
+
+    def database_url(self) -> str:
+        """Return the configured URL, or that of the embedded database, including the password."""
+        if self._settings.database_url:
+            return self._settings.database_url.get_secret_value()
+        parts = conninfo_to_dict(self._storage.migrated_dsn())
+        options = urlencode({name: parts[name] for name in ("host", "port", "user", "password")}, quote_via=quote)
+        return f"postgresql:///{parts['dbname']}?{options}"
+
+    def rebuild_job_queue(self, on_progress: "Progress") -> "RebuildResult":
+        """Insert the jobs that follow from the events and are missing."""
+        from orderwright.application.engine.job_queue_repair import rebuild_job_queue
+
+        return rebuild_job_queue(self._storage.store(), policy(self._settings), on_progress=on_progress)

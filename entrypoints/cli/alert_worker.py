@@ -35,13 +35,13 @@ def alerts(
     """
     if once:
         return _print_summary(cli)
-    from orderwright.entrypoints.bootstrap.alert_process import alert_worker
+    from orderwright.entrypoints.bootstrap.doctor import alert_worker
 
     return serve(cli, "watch", alert_worker, with_parent=with_parent)
 
 
 def _print_summary(cli: Cli) -> int:
-    from orderwright.entrypoints.bootstrap.alert_process import health_scanner
+    from orderwright.entrypoints.bootstrap.doctor import health_scanner
     from orderwright.workers.alerts.daily_summary import render_daily_summary
 
     with cli.runtime() as runtime:

@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.bootstrap.api_dependencies import ApiTokens
+    from orderwright.entrypoints.bootstrap.web import ApiTokens
 
 app = group("tokens", "Manage the bearer tokens of the HTTP API.")
 
@@ -60,6 +60,6 @@ def revoke(cli: Cli, name: Name) -> None:
 
 
 def _tokens(runtime: "Runtime") -> "ApiTokens":
-    from orderwright.entrypoints.bootstrap.api_dependencies import api_tokens
+    from orderwright.entrypoints.bootstrap.web import api_tokens
 
     return api_tokens(runtime)

@@ -79,7 +79,7 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
 
 def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse: str | None) -> "PrintBatch":
     from orderwright.application.shipping.batch_types import Selection
-    from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
+    from orderwright.entrypoints.bootstrap.web import api_backend
 
     if len(orders) == 1 and parcels and all(number.isdecimal() for number in parcels):
         orders, parcels = [], [f"{orders[0]}/{number}" for number in parcels]

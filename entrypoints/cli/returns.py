@@ -157,7 +157,7 @@ def save_label(
     ] = None,
 ) -> None:
     """Save a return's label as a printable file. It contains the customer's address."""
-    from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
+    from orderwright.entrypoints.bootstrap.web import api_backend
 
     with cli.runtime() as runtime:
         file = api_backend(runtime).print_batches().return_label(checked_id(order_id), number, actor=current_actor())

@@ -12,7 +12,7 @@ from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.scopes import Scope
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.api_dependencies import api_backend
+from orderwright.entrypoints.bootstrap.web import api_backend
 
 T = TypeVar("T")
 

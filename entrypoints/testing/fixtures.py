@@ -8,8 +8,8 @@ import pytest
 
 from orderwright.application.settings.startup_settings import PREFIX, load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.in_process_pipeline import REQUIRED_SETTINGS
-from orderwright.entrypoints.bootstrap.temporary_databases import (
+from orderwright.entrypoints.bootstrap.testing import (
+    REQUIRED_SETTINGS,
     template_database,
     temporary_database,
     temporary_server,

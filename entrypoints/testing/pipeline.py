@@ -33,7 +33,7 @@ class Pipeline:
     """
 
     def __init__(self, runtime: "Runtime") -> None:
-        from orderwright.entrypoints.bootstrap.in_process_pipeline import InProcessPipeline
+        from orderwright.entrypoints.bootstrap.testing import InProcessPipeline
         from orderwright.entrypoints.client.client import Client
 
         self._pipeline = InProcessPipeline(runtime)

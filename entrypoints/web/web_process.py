@@ -107,7 +107,7 @@ def _api(runtime: Runtime) -> Mount:
 
 
 def _metrics(runtime: Runtime) -> Mount:
-    from orderwright.entrypoints.bootstrap.metrics_endpoint import metrics_application
+    from orderwright.entrypoints.bootstrap.web import metrics_application
 
     return Mount(METRICS_PATH, metrics_application(runtime))
 

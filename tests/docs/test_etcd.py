@@ -13,7 +13,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright.application.settings.startup_settings import load
-from orderwright.entrypoints.bootstrap.lease_and_settings_stores import etcd
+from orderwright.entrypoints.bootstrap.coordination import etcd
 from orderwright.entrypoints.cli.registry import app
 from tests.docs.page import Page, run, run_script
 from tests.e2e.program import Program

@@ -10,7 +10,7 @@ import pytest
 
 from orderwright.application.settings.startup_settings import PREFIX, Settings
 from orderwright.entrypoints.bootstrap import broker_definitions
-from orderwright.entrypoints.bootstrap.broker_admin import read_passwords
+from orderwright.infrastructure.messaging.admin import read_passwords
 from tests.docs.page import Page, run, run_script
 from tests.e2e.program import Program
 from tests.servers.rabbitmq import required_script

@@ -16,7 +16,7 @@ from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
-from orderwright.entrypoints.bootstrap.broker_admin import STEP_QUEUES, read_passwords
+from orderwright.infrastructure.messaging.admin import STEP_QUEUES, read_passwords
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import accept_all

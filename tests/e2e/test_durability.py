@@ -9,9 +9,9 @@ from psycopg.conninfo import make_conninfo
 from structlog.testing import capture_logs
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.postgres_durability_check import log_durability, require_durability
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
+from orderwright.infrastructure.postgres.durability_check import log_durability, require_durability
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.e2e.program import Program, order_line
 

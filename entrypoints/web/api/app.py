@@ -24,7 +24,7 @@ from orderwright.application.api.submission import SubmitResult
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.api_dependencies import api_backend, api_tokens
+from orderwright.entrypoints.bootstrap.web import api_backend, api_tokens
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
 
 if TYPE_CHECKING:

@@ -72,7 +72,7 @@ def test_unreadable_certificate_fails_at_construction(tmp_path: Path) -> None:
 def test_etcd_is_not_imported_unless_configured() -> None:
     code = (
         "import sys\nimport orderwright.entrypoints.bootstrap\n"
-        "from orderwright.entrypoints.bootstrap.lease_and_settings_stores import lease_table, settings_store\n"
+        "from orderwright.entrypoints.bootstrap.coordination import lease_table, settings_store\n"
         "from orderwright.application.settings.startup_settings import Settings\nfrom contextlib import ExitStack\n"
         "lease_table(Settings(), 'host=nowhere', ExitStack()); settings_store(Settings(), 'host=nowhere')\n"
         "print([name for name in sys.modules if 'infrastructure.etcd' in name or name == 'urllib3'])"

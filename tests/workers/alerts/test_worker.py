@@ -10,7 +10,7 @@ import pytest
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.alert_process import alert_worker, health_scanner
+from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.worker import AlertWorker
 from tests.contracts.dead_letters import message

@@ -22,7 +22,7 @@ from orderwright.application.ports.dead_letters import Filter
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.submission import MAX_BYTES
 from orderwright.entrypoints.bootstrap import Runtime, processes
-from orderwright.entrypoints.bootstrap.metrics_endpoint import metrics_application
+from orderwright.entrypoints.bootstrap.web import metrics_application
 from orderwright.infrastructure.outbox.reader import PostgresOutbox
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.workers.intake.outbox_forwarder import RETENTION, OutboxForwarder

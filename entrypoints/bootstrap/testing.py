@@ -1,17 +1,28 @@
 """Run the order pipeline in the calling thread with fake external services, for the pytest plugin."""
 
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
+from urllib.parse import quote, urlencode
+from uuid import uuid4
 
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.sql import SQL, Identifier
+from pydantic import SecretStr
+
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap import processes
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.gateways.adapter_selection import Services
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.router import GatewayRouter
+from orderwright.infrastructure.postgres.database import connect
 from orderwright.workers.step_worker.mailbox import WakeUp
 
 REQUIRED_SETTINGS = {
@@ -87,3 +98,33 @@ class InProcessPipeline:
             carrier=built_in.carrier() if settings.carrier_service else fakes.carrier,
             mail=built_in.notifier() if settings.mail_service else fakes.mail,
         )
+
+
+@contextmanager
+def temporary_server(directory: Path) -> Iterator[str]:
+    """Run an embedded server without durability and yield its DSN."""
+    with EmbeddedPostgres(directory, durable=False) as address:
+        yield address.dsn
+
+
+@contextmanager
+def template_database(server: str) -> Iterator[str]:
+    """Create a database with the schema and queues, and yield its name."""
+    with temporary_database(server, "template0") as url:
+        with Runtime(Settings.model_validate({"database_url": SecretStr(url)})) as runtime:
+            runtime.storage.migrations().up()
+            runtime.messaging.wake_ups()
+        yield str(conninfo_to_dict(url)["dbname"])
+
+
+@contextmanager
+def temporary_database(server: str, template: str) -> Iterator[str]:
+    """Copy the template to a new database, yield its URL, and drop it."""
+    name = f"orderwright_test_{uuid4().hex}"
+    options = {key: value for key, value in conninfo_to_dict(server).items() if key != "dbname"}
+    with connect(server, application="orderwright tests") as connection:
+        connection.execute(SQL("CREATE DATABASE {} TEMPLATE {}").format(Identifier(name), Identifier(template)))
+        try:
+            yield f"postgresql:///{name}?{urlencode(options, quote_via=quote)}"
+        finally:
+            connection.execute(SQL("DROP DATABASE {} WITH (FORCE)").format(Identifier(name)))

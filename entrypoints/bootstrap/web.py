@@ -1,5 +1,14 @@
 """Build the HTTP API's dependencies: the API token store and the services that read and change orders."""
 
+from typing import TYPE_CHECKING
+
+from prometheus_client import CollectorRegistry, make_wsgi_app
+
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector, PipelineState
+
+if TYPE_CHECKING:
+    from wsgiref.types import WSGIApplication
 from collections.abc import Callable, Sequence
 from functools import partial
 from threading import RLock
@@ -7,7 +16,6 @@ from typing import TYPE_CHECKING, TypeVar
 
 from orderwright.application.api.context import Backend
 from orderwright.domain.personal import CustomerIdentity
-from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.processes import intake
 from orderwright.infrastructure.postgres.api_tokens import ApiTokens
 from orderwright.infrastructure.postgres.database import Database
@@ -85,3 +93,25 @@ def _once(lock: RLock, build: Callable[..., T]) -> Callable[..., T]:
         return built[arguments]
 
     return get
+
+
+def metrics_application(runtime: Runtime) -> "WSGIApplication":
+    """The application only reads the database. It needs neither the broker nor the master key."""
+    store, projections = runtime.storage.store(), runtime.storage.projections()
+    attention, live = runtime.queries.attention, runtime.live_settings.watcher()
+
+    def read() -> PipelineState:
+        return PipelineState(
+            orders=attention.models.counts(),
+            steps=store.by_step(),
+            paused=live.current().paused,
+            breakers=attention.breakers.view(),
+            attention=attention.counts(),
+            projections=projections.status(None),
+            incoming_webhook_lag_s=store.webhooks.lag_s(),
+            webhook_endpoints=store.outgoing_webhooks.statuses(),
+        )
+
+    registry = CollectorRegistry()
+    registry.register(PipelineCollector(read, runtime.storage.outbox()))
+    return make_wsgi_app(registry)

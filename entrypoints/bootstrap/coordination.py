@@ -1,0 +1,282 @@
+"""Build the lease store and the runtime settings store.
+
+A lease is a distributed lock that expires. A runtime setting is a setting that can change without a restart. Both
+stores use etcd if `coordination_url` is set, and PostgreSQL otherwise.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from datetime import datetime, timedelta
+from functools import partial
+from hashlib import sha256
+from threading import Lock
+from typing import TYPE_CHECKING
+from uuid import uuid4
+
+import structlog
+from structlog.typing import FilteringBoundLogger
+
+from orderwright.application.breakers.model import BreakerStore
+from orderwright.application.breakers.operator_actions import BreakerControl
+from orderwright.application.breakers.rate_limiter import CallRates
+from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
+from orderwright.application.ports.leases import LeaseRow, LeaseStore
+from orderwright.application.ports.settings_store import Revision, SettingsStore
+from orderwright.application.settings.editor import SettingsEditor
+from orderwright.application.settings.runtime_settings import EffectiveSettings, effective, validate_overrides
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.settings.watcher import SettingsWatcher, read_once, revision_to_restore
+from orderwright.domain.process.jobs import Step
+from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
+from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.postgres.breakers import PostgresBreakers
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.leases import PostgresLeases
+from orderwright.infrastructure.postgres.rate_limit_buckets import PostgresCallRates
+from orderwright.infrastructure.postgres.settings_store import PostgresSettings, database_identity
+from orderwright.infrastructure.settings_cache import FileSettingsCache
+
+if TYPE_CHECKING:
+    from contextlib import ExitStack
+
+    from orderwright.infrastructure.etcd.client import Etcd
+    from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
+    from orderwright.infrastructure.etcd.settings_store import EtcdSettings
+
+
+class Coordination:
+    """Factory for leases and etcd status. Its connections close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: "ExitStack") -> None:
+        self._settings = settings
+        self._storage = storage
+        self._exit_stack = exit_stack
+
+    def leases(self, process_type: str, *, log: FilteringBoundLogger | None = None) -> LeaseManager:
+        """Create a lease manager that releases its leases on shutdown."""
+        duration = timedelta(seconds=self._settings.lease_s)
+        leases = LeaseManager(self._table(), default_name(process_type), duration, log=log or structlog.get_logger())
+        self._exit_stack.callback(leases.close)
+        return leases
+
+    def held(self) -> Sequence[LeaseRow]:
+        """Return all leases that have not been released."""
+        return self._table().rows()
+
+    def cluster(self) -> ClusterStatus | None:
+        """Return the status of each etcd member, or None without etcd."""
+        return etcd_cluster(self._settings)
+
+    def epoch_status(self) -> EpochStatus | None:
+        """Return the highest fencing tokens in etcd and PostgreSQL, or None without etcd."""
+        return epoch_status(self._settings, self._storage.direct_dsn())
+
+    def _table(self) -> LeaseStore:
+        self._storage.migrated_dsn()
+        return lease_table(self._settings, self._storage.direct_dsn(), self._exit_stack)
+
+
+def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> LeaseStore:
+    """Open the configured lease store. It closes with `exit_stack`."""
+    if settings.coordination_url is None:
+        return PostgresLeases(direct)
+    client = etcd(settings)
+    exit_stack.callback(client.close)
+    from orderwright.infrastructure.etcd.leases import EtcdLeases
+    from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
+
+    return EtcdLeases(client, FencingTokens(direct))
+
+
+def settings_store(settings: Settings, direct: str) -> SettingsStore:
+    """Open the configured live settings store. The caller must close it."""
+    if settings.coordination_url is None:
+        return PostgresSettings(direct)
+    return etcd_settings(settings)
+
+
+def etcd_settings(settings: Settings) -> "EtcdSettings":
+    """Open the live settings store in etcd. The caller must close it."""
+    client = etcd(settings)
+    from orderwright.infrastructure.etcd.settings_store import EtcdSettings
+
+    return EtcdSettings(client)
+
+
+def etcd_identity(settings: Settings) -> str:
+    """Identify the cluster and key prefix, independently of endpoint order and TLS."""
+    from orderwright.infrastructure.etcd.connection_settings import parse_url
+
+    endpoints, _ = parse_url(settings.coordination_url or "")
+    return f"{','.join(sorted(map(str, endpoints)))}/{settings.etcd_prefix}"
+
+
+def etcd_cluster(settings: Settings) -> ClusterStatus | None:
+    """Return the cluster's status, or None without etcd. Raises `Misconfigured`."""
+    if settings.coordination_url is None:
+        return None
+    etcd(settings).close()  # reports missing or insecure configuration
+    from orderwright.infrastructure.etcd.health import check_cluster
+
+    return check_cluster(_access(settings))
+
+
+def epoch_status(settings: Settings, direct: str) -> EpochStatus | None:
+    """Read the highest fencing tokens in etcd and PostgreSQL. Returns None without etcd."""
+    if settings.coordination_url is None:
+        return None
+    with closing(etcd(settings)) as client:
+        from orderwright.infrastructure.etcd.health import min_next_epoch
+        from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
+
+        fenced = FencingTokens(
+            direct
+        ).highest_external_token()  # read first, so that a lease issued meanwhile causes no false alarm
+        return EpochStatus(reached=min_next_epoch(client), fenced=fenced)
+
+
+def etcd(settings: Settings) -> "Etcd":
+    """Create a client for the configured etcd cluster. Raises `Misconfigured`."""
+    from orderwright.infrastructure.etcd.factory import connect
+
+    return connect(_access(settings))
+
+
+def _access(settings: Settings) -> "EtcdConfig":
+    from orderwright.infrastructure.etcd.connection_settings import build_config
+
+    password = settings.etcd_password
+    return build_config(
+        settings.coordination_url or "",
+        prefix=settings.etcd_prefix,
+        ca=settings.etcd_ca,
+        cert=settings.etcd_cert,
+        key=settings.etcd_key,
+        user=settings.etcd_user,
+        password=password.get_secret_value() if password else None,
+    )
+
+
+class LiveSettings:
+    """Access to the live settings. Its connections close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
+        self._watcher: SettingsWatcher | None = None
+        self._editor: SettingsEditor | None = None
+
+    def store(self) -> SettingsStore:
+        """Open the settings store."""
+        store = self._open_store()
+        self._exit_stack.callback(store.close)
+        return store
+
+    def _open_store(self) -> SettingsStore:
+        self._storage.migrated_dsn()
+        return settings_store(self._settings, self._storage.direct_dsn())
+
+    def watcher(self) -> SettingsWatcher:
+        """Return the shared watcher, which tracks changes until shutdown."""
+        if self._watcher is None:
+            self._watcher = SettingsWatcher(self.store(), self.effective, self.cache())
+            self._exit_stack.callback(self._watcher.stop)
+            self._watcher.start()
+        return self._watcher
+
+    def current(self) -> EffectiveSettings:
+        """Read the current settings once, without watching or caching them. Intended for short-lived commands."""
+        return read_once(self._open_store, self.effective, self.cache())
+
+    def editor(self) -> SettingsEditor:
+        """Return the editor that operators use to change settings."""
+        with self._lock:
+            if self._editor is None:
+                self._editor = SettingsEditor(self.store(), partial(validate_overrides, self._settings))
+        return self._editor
+
+    def subscribe(self) -> Callable[[int, float], Revision | None]:
+        """Return a function of (version, timeout in seconds) that waits for a newer revision."""
+        return self.store().wait
+
+    def restore(self, *, who: str, why: str) -> Revision:
+        """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
+        cached = revision_to_restore(self.cache, uses_etcd=self._settings.coordination_url is not None)
+        with closing(etcd_settings(self._settings)) as store:
+            return store.restore(cached, who=who, why=why, request=uuid4().hex)
+
+    def process_versions(self) -> Mapping[int, int]:
+        """Count the processes at each settings version. Empty with etcd, which does not track this."""
+        if self._settings.coordination_url is not None:
+            return {}
+        with closing(PostgresSettings(self._storage.direct_dsn())) as store:
+            return store.followers()
+
+    def effective(self, revision: Revision) -> EffectiveSettings:
+        """Apply a revision to this process's startup settings. Raises `CommandRefused` if it is invalid."""
+        return effective(self._settings, revision)
+
+    def cache(self) -> FileSettingsCache:
+        """Return this host's cache of the last valid settings. Each store has its own cache file."""
+        name = sha256(self._store_name().encode()).hexdigest()[:12]
+        return FileSettingsCache(self._settings.data_dir / f"settings-{name}.json")
+
+    def _store_name(self) -> str:
+        """Return an identifier for the store that is stable across password and TLS changes."""
+        if self._settings.coordination_url is not None:
+            return etcd_identity(self._settings)
+        if self._settings.database_url is None:
+            return "embedded"
+        return database_identity(self._storage.direct_dsn())
+
+
+class BreakerFactory:
+    """Factory for the circuit breaker objects of workers, relays and operators. They close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, storage: Storage, live: LiveSettings, exit_stack: ExitStack) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._live = live
+        self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
+        self._pool: Database | None = None
+
+    def breakers(self, process_type: str) -> SharedBreakers:
+        """Create this process's view of the shared circuit breakers."""
+        return SharedBreakers(
+            self._breaker_store(),
+            process=default_name(process_type),
+            limits=breaker_limits(self._settings),
+            restore_attempts=self._storage.store().restore_attempts,
+            exclude_outage_time=self._storage.store().exclude_outage_time,
+        )
+
+    def control(self) -> BreakerControl:
+        """Create the operator interface to the breakers, using the current live thresholds."""
+        limits = breaker_limits(self._live.current().settings)
+        return BreakerControl(
+            self._breaker_store(), limits, process=default_name("cli"), exclude_outage_time=self._exclude_outage_time
+        )
+
+    def call_rates(self) -> CallRates:
+        """Return the store of the remaining rate limit budget of each service."""
+        return PostgresCallRates(self._database())
+
+    def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
+        """Delegate to the event store, which is opened lazily because this is rarely needed."""
+        return self._storage.store().exclude_outage_time(steps, began, ended)
+
+    def _breaker_store(self) -> BreakerStore:
+        return PostgresBreakers(self._database())
+
+    def _database(self) -> Database:
+        """Return a dedicated connection pool, so that recording a call never waits for an append."""
+        with self._lock:
+            if self._pool is None:
+                self._pool = Database(self._storage.migrated_dsn(), application="orderwright breakers", size=2)
+                self._exit_stack.callback(self._pool.close)
+        return self._pool
