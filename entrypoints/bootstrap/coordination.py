@@ -1,7 +1,7 @@
-"""Build the lease store and the runtime settings store.
+"""Build the stores of the state that processes share: leases, live settings, circuit breakers and rate limits.
 
-A lease is a distributed lock that expires. A runtime setting is a setting that can change without a restart. Both
-stores use etcd if `coordination_url` is set, and PostgreSQL otherwise.
+A lease is a distributed lock that expires. A live setting is a setting that can change without a restart. The stores of
+both use etcd if `coordination_url` is set, and PostgreSQL otherwise.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -39,8 +39,6 @@ from orderwright.infrastructure.postgres.settings_store import PostgresSettings,
 from orderwright.infrastructure.settings_cache import FileSettingsCache
 
 if TYPE_CHECKING:
-    from contextlib import ExitStack
-
     from orderwright.infrastructure.etcd.client import Etcd
     from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
@@ -49,7 +47,7 @@ if TYPE_CHECKING:
 class Coordination:
     """Factory for leases and etcd status. Its connections close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: "ExitStack") -> None:
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._storage = storage
         self._exit_stack = exit_stack
@@ -78,7 +76,7 @@ class Coordination:
         return lease_table(self._settings, self._storage.direct_dsn(), self._exit_stack)
 
 
-def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> LeaseStore:
+def lease_table(settings: Settings, direct: str, exit_stack: ExitStack) -> LeaseStore:
     """Open the configured lease store. It closes with `exit_stack`."""
     if settings.coordination_url is None:
         return PostgresLeases(direct)

@@ -1,7 +1,8 @@
-"""Connect the health checks of `orderwright doctor` to the database, broker and services that they inspect."""
+"""Connect the health checks to what they inspect, for `orderwright doctor` and for the process that sends alerts."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
@@ -27,8 +28,10 @@ from orderwright.application.queries import attention_health_findings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
-from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget
-from orderwright.workers.alerts.worker import AlertWorker
+
+if TYPE_CHECKING:
+    from orderwright.workers.alerts.scanner import HealthScanner
+    from orderwright.workers.alerts.worker import AlertWorker
 
 
 def health_checks(
@@ -101,8 +104,9 @@ def _master_key(storage: Storage, *, embedded: bool) -> Iterator[Finding]:
     return encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded)
 
 
-def health_scanner(settings: Settings) -> HealthScanner:
+def health_scanner(settings: Settings) -> "HealthScanner":
     """Build a scanner that opens new connections for each scan."""
+    from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget
 
     @contextmanager
     def connect() -> Iterator[ScanTarget]:
@@ -112,8 +116,10 @@ def health_scanner(settings: Settings) -> HealthScanner:
     return HealthScanner(connect, settings.data_dir)
 
 
-def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> AlertWorker:
+def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> "AlertWorker":
     """Build the alert worker. Raises `Misconfigured` if no recipient or mail server is set."""
+    from orderwright.workers.alerts.worker import AlertWorker
+
     settings = runtime.settings
     return AlertWorker(
         runtime.alerts,

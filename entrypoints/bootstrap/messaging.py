@@ -1,30 +1,22 @@
-"""Build the message broker connection and the publisher that notifies workers of ready jobs."""
+"""Build the message broker connection, the publisher that notifies workers of jobs, and the dead-letter manager."""
 
 from collections.abc import Iterable
-from contextlib import ExitStack
-from typing import TYPE_CHECKING
-
-from orderwright.application.ports.messaging import INTAKE_QUEUE, Inbound
-from orderwright.application.settings.startup_settings import Settings
-from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
-from orderwright.entrypoints.bootstrap.storage import Storage
-from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.wakeups import QUEUES, validate_wakeups
-
-if TYPE_CHECKING:
-    from orderwright.application.dead_letters import DeadLetterManager
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from threading import Lock
 from typing import TYPE_CHECKING
 
 from orderwright.application.engine.wakeups import SendWakeUps, best_effort
-from orderwright.application.ports.messaging import DEAD_QUEUE
-from orderwright.domain.errors import BrokerUnavailable
-from orderwright.infrastructure.messaging.wakeups import WakeUps
+from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.errors import BrokerUnavailable, CommandRefused
+from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
+from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.messaging.settings import BrokerSettings
+from orderwright.infrastructure.messaging.wakeups import QUEUES, WakeUps, validate_wakeups
 
 if TYPE_CHECKING:
+    from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.infrastructure.messaging.broker import Broker
 
 

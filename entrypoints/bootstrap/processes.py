@@ -3,7 +3,7 @@
 The main loop of each process updates a heartbeat. Liveness checks use the heartbeat to detect a stuck process.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,45 +11,42 @@ from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
-from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
-from orderwright.application.ports.messaging import DEAD_QUEUE
+from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender, skip_paused
+from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
+from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.process.jobs import Step
-from orderwright.entrypoints.bootstrap.process_config import breaker_limits, worker_settings
+from orderwright.domain.process.steps.definitions import DEFINITIONS
+from orderwright.entrypoints.bootstrap.process_config import (
+    breaker_limits,
+    check_business_rules,
+    default_name,
+    worker_settings,
+)
 from orderwright.entrypoints.process_tuning import fit_to_open_file_limit, tune_gc
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
+from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.wakeups import decode_wakeups, queue_of
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
+from orderwright.infrastructure.postgres.durability_check import log_durability
 from orderwright.infrastructure.postgres.store import PostgresStore
+from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
+from orderwright.workers.projector.projector import Projector
+from orderwright.workers.relay.partition_assignment import RelayAssigner
+from orderwright.workers.relay.relay import Relay
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.process import WorkerProcess
 from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.worker import StepWorker
 
 if TYPE_CHECKING:
-    from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
-from collections.abc import Callable
-from typing import TYPE_CHECKING
-
-from orderwright.application.engine.wakeups import skip_paused
-from orderwright.application.ports.messaging import INTAKE_QUEUE, Inbound
-from orderwright.application.recovery.erasures import start_repeating_erasures
-from orderwright.domain.process.steps.definitions import DEFINITIONS
-from orderwright.entrypoints.bootstrap.process_config import check_business_rules, default_name
-from orderwright.infrastructure.messaging.hardening import accept_all
-from orderwright.infrastructure.postgres.durability_check import log_durability
-from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
-from orderwright.workers.projector.projector import Projector
-from orderwright.workers.relay.partition_assignment import RelayAssigner
-from orderwright.workers.relay.relay import Relay
-
-if TYPE_CHECKING:
     from orderwright.application.intake.accept import Intake
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime
     from orderwright.infrastructure.gateways.router import GatewayRouter
+    from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
     from orderwright.workers.intake.consumer import IntakeConsumer
     from orderwright.workers.intake.outbox_forwarder import IntakeWithOutbox, OutboxForwarder
 
@@ -219,11 +216,6 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: Heart
 
     runtime.live_settings.watcher().on_change(apply_settings)
     return process
-
-
-# Build the worker process, which executes order processing jobs such as capturing a payment.
-#
-# The process also runs a message broker consumer, which tells the worker when new jobs are ready.
 
 
 def build_worker_process(  # noqa: PLR0913 - the worker's dependencies

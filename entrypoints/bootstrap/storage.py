@@ -1,29 +1,24 @@
-"""Build the database connections and the stores that use them.
+"""Build the database connections, the stores that use them, and the administrative operations on the database.
 
 If `database_url` is not set, this module starts an embedded PostgreSQL server in the data directory. All processes with
 the same data directory use that server. The last process to exit stops the server.
 """
 
-from typing import TYPE_CHECKING
-from urllib.parse import quote, urlencode
-
-from psycopg.conninfo import conninfo_to_dict
-
-from orderwright.application.settings.startup_settings import Settings
-from orderwright.entrypoints.bootstrap.process_config import policy
-
-if TYPE_CHECKING:
-    from orderwright.application.engine.job_queue_repair import Progress, RebuildResult
 from collections.abc import Mapping
 from contextlib import ExitStack
 from functools import partial
 from threading import Lock
 from typing import TYPE_CHECKING
+from urllib.parse import quote, urlencode
+
+from psycopg.conninfo import conninfo_to_dict
 
 from orderwright.application.diagnostics.schema_defects import summarize_migrations
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.health_queries import PoolerStatus
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.infrastructure.embedded.shared_server import embedded_server
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
@@ -38,6 +33,7 @@ from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, Pos
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
+    from orderwright.application.engine.job_queue_repair import Progress, RebuildResult
     from orderwright.application.intake.outbox_interface import Outbox
     from orderwright.application.ports.shipping_labels import LabelFiles
     from orderwright.application.shipping.label_documents import LabelDocuments

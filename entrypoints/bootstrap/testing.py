@@ -1,4 +1,4 @@
-"""Run the order pipeline in the calling thread with fake external services, for the pytest plugin."""
+"""Build the pytest plugin's temporary databases, and its pipeline, which runs in the calling thread with fakes."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -1,14 +1,5 @@
-"""Build the HTTP API's dependencies: the API token store and the services that read and change orders."""
+"""Build the backend of the HTTP API and of `Client`, and the application that serves Prometheus metrics."""
 
-from typing import TYPE_CHECKING
-
-from prometheus_client import CollectorRegistry, make_wsgi_app
-
-from orderwright.entrypoints.bootstrap.dependency_container import Runtime
-from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector, PipelineState
-
-if TYPE_CHECKING:
-    from wsgiref.types import WSGIApplication
 from collections.abc import Callable, Sequence
 from functools import partial
 from threading import RLock
@@ -16,6 +7,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from orderwright.application.api.context import Backend
 from orderwright.domain.personal import CustomerIdentity
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.processes import intake
 from orderwright.infrastructure.postgres.api_tokens import ApiTokens
 from orderwright.infrastructure.postgres.database import Database
@@ -23,6 +15,8 @@ from orderwright.infrastructure.postgres.idempotency_keys import PostgresIdempot
 from orderwright.infrastructure.postgres.web_users import WebUsers
 
 if TYPE_CHECKING:
+    from wsgiref.types import WSGIApplication
+
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
 __all__ = ["ApiTokens", "api_backend", "api_tokens"]
@@ -97,6 +91,10 @@ def _once(lock: RLock, build: Callable[..., T]) -> Callable[..., T]:
 
 def metrics_application(runtime: Runtime) -> "WSGIApplication":
     """The application only reads the database. It needs neither the broker nor the master key."""
+    from prometheus_client import CollectorRegistry, make_wsgi_app
+
+    from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector, PipelineState
+
     store, projections = runtime.storage.store(), runtime.storage.projections()
     attention, live = runtime.queries.attention, runtime.live_settings.watcher()
 
