@@ -22,7 +22,6 @@ from benchmarks.submission import order_lines, submitted_per_s
 from orderwright import Accepted, Client
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.web import api_tokens
 
 COPIES_PER_STATEMENT = 50  # few enough to sort in memory
 
@@ -31,7 +30,7 @@ COPIES_PER_STATEMENT = 50  # few enough to sort in memory
 def api_client(dsn: str) -> Iterator[tuple[Client, CpuMeter]]:
     """Start the API in a subprocess. Yield a client, and a CPU meter for the API and PostgreSQL."""
     with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
-        token = api_tokens(runtime).create("benchmark", ["read", "submit"], actor="benchmark")
+        token = runtime.api_tokens().create("benchmark", ["read", "submit"], actor="benchmark")
     with (
         web_process(dsn, "api", ORDERWRIGHT_API_RATE_LIMIT="1000000") as (port, pid),
         Client.connect(f"http://127.0.0.1:{port}", token=token) as client,

@@ -29,7 +29,6 @@ from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries
@@ -192,7 +191,7 @@ def fill(dsn: str, orders: int) -> int:
     with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
         identities = [CustomerIdentity(customer_id=f"c{n}", email=f"c{n}@example.com") for n in range(CUSTOMERS)]
         customers = [key.owner for key in runtime.storage.key_store().get_or_create_keys(identities)]
-        web_users(runtime).add("bench", "operate", hash_password(PASSWORD))
+        runtime.web_users().add("bench", "operate", hash_password(PASSWORD))
     numbers = {"orders": orders, "events": EVENTS, "skus": SKUS, "customers": customers, "people": CUSTOMERS}
     with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.ClientCursor) as connection:
         connection.execute(_COPY_PLAN, numbers)

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.messaging.wakeups import QUEUES
     from orderwright.infrastructure.outbox import writer as outbox_writer
     from orderwright.infrastructure.postgres.migration_files import migration_sql
+    from orderwright.infrastructure.postgres.web_users import WebUsers
     from orderwright.infrastructure.serialization.json_schemas import export_schemas
     from orderwright.infrastructure.tls_warning import is_local_host
 
@@ -30,6 +31,7 @@ __all__ = [
     "QUEUES",
     "Projections",
     "Runtime",
+    "WebUsers",
     "broker_definitions",
     "export_schemas",
     "is_local_host",
@@ -45,6 +47,7 @@ __getattr__ = loader(
     __name__,
     {
         "infrastructure.embedded.shared_server": ("stop_left_behind",),
+        "infrastructure.postgres.web_users": ("WebUsers",),
         "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),
         "infrastructure.messaging.admin": ("broker_definitions",),

@@ -9,7 +9,6 @@ from contextlib import ExitStack, closing
 from datetime import datetime, timedelta
 from functools import partial
 from hashlib import sha256
-from threading import Lock
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
@@ -20,6 +19,7 @@ from orderwright.application.breakers.model import BreakerStore
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.breakers.rate_limiter import CallRates
 from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.concurrency.once import once
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
 from orderwright.application.ports.leases import LeaseRow, LeaseStore
@@ -164,9 +164,6 @@ class LiveSettings:
         self._settings = settings
         self._storage = storage
         self._exit_stack = exit_stack
-        self._lock = Lock()  # concurrent first requests must share their connections
-        self._watcher: SettingsWatcher | None = None
-        self._editor: SettingsEditor | None = None
 
     def store(self) -> SettingsStore:
         """Open the settings store."""
@@ -178,24 +175,22 @@ class LiveSettings:
         self._storage.migrated_dsn()
         return settings_store(self._settings, self._storage.direct_dsn())
 
+    @once
     def watcher(self) -> SettingsWatcher:
         """Return the shared watcher, which tracks changes until shutdown."""
-        if self._watcher is None:
-            self._watcher = SettingsWatcher(self.store(), self.effective, self.cache())
-            self._exit_stack.callback(self._watcher.stop)
-            self._watcher.start()
-        return self._watcher
+        watcher = SettingsWatcher(self.store(), self.effective, self.cache())
+        self._exit_stack.callback(watcher.stop)
+        watcher.start()
+        return watcher
 
     def current(self) -> EffectiveSettings:
         """Read the current settings once, without watching or caching them. Intended for short-lived commands."""
         return read_once(self._open_store, self.effective, self.cache())
 
+    @once
     def editor(self) -> SettingsEditor:
         """Return the editor that operators use to change settings."""
-        with self._lock:
-            if self._editor is None:
-                self._editor = SettingsEditor(self.store(), partial(validate_overrides, self._settings))
-        return self._editor
+        return SettingsEditor(self.store(), partial(validate_overrides, self._settings))
 
     def subscribe(self) -> Callable[[int, float], Revision | None]:
         """Return a function of (version, timeout in seconds) that waits for a newer revision."""
@@ -233,15 +228,12 @@ class LiveSettings:
 
 
 class BreakerFactory:
-    """Factory for the circuit breaker objects of workers, relays and operators. They close with `exit_stack`."""
+    """Factory for the circuit breaker objects of workers, relays and operators."""
 
-    def __init__(self, settings: Settings, storage: Storage, live: LiveSettings, exit_stack: ExitStack) -> None:
+    def __init__(self, settings: Settings, storage: Storage, live: LiveSettings) -> None:
         self._settings = settings
         self._storage = storage
         self._live = live
-        self._exit_stack = exit_stack
-        self._lock = Lock()  # concurrent first requests must share their connections
-        self._pool: Database | None = None
 
     def breakers(self, process_type: str) -> SharedBreakers:
         """Create this process's view of the shared circuit breakers."""
@@ -271,10 +263,7 @@ class BreakerFactory:
     def _breaker_store(self) -> BreakerStore:
         return PostgresBreakers(self._database())
 
+    @once
     def _database(self) -> Database:
         """Return a dedicated connection pool, so that recording a call never waits for an append."""
-        with self._lock:
-            if self._pool is None:
-                self._pool = Database(self._storage.migrated_dsn(), application="orderwright breakers", size=2)
-                self._exit_stack.callback(self._pool.close)
-        return self._pool
+        return self._storage.open_pool("orderwright breakers")

@@ -5,6 +5,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.heartbeat_probes import READY_S, WEB_READY_S, Heartbeat, NullHeartbeat
 from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.settings.startup_settings import Settings
@@ -23,10 +24,15 @@ from orderwright.infrastructure.messaging.admin import BrokerAdmin
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
+    from orderwright.infrastructure.postgres.api_tokens import ApiTokens
+    from orderwright.infrastructure.postgres.web_users import WebUsers
 
 
 class Runtime:
-    """Holds all components. They connect on first use and close in reverse order, the embedded database last."""
+    """Holds all components. They connect on first use and close in reverse order, the embedded database last.
+
+    Methods marked `@once` return a shared object. All other factories create a new one on each call.
+    """
 
     def __init__(self, settings: Settings) -> None:
         exit_stack = self._exit_stack = ExitStack()
@@ -37,7 +43,7 @@ class Runtime:
         self.broker_admin = BrokerAdmin(self.messaging.broker)
         self.coordination = Coordination(settings, self.storage, exit_stack)
         self.live_settings = LiveSettings(settings, self.storage, exit_stack)
-        self.breakers = BreakerFactory(settings, self.storage, self.live_settings, exit_stack)
+        self.breakers = BreakerFactory(settings, self.storage, self.live_settings)
         self.gateway = Gateway(settings, exit_stack)
         self.webhooks = Webhooks(settings, self.storage, exit_stack)
         self.outgoing_webhooks = OutgoingWebhooks(settings, self.storage, self.coordination)
@@ -74,8 +80,9 @@ class Runtime:
         """Return the process manager's timeouts and business rules."""
         return process_config.policy(self.settings)
 
+    @once
     def handler(self, *, dry_run: bool = False) -> CommandHandler:
-        """Create the command handler. `dry_run` skips the master key check, which stores a key on first use."""
+        """Return the command handler. `dry_run` skips the master key check, which stores a key on first use."""
         return CommandHandler(
             store=self.storage.store(),
             send_wakeups=self.messaging.wakeup_sender(),
@@ -88,6 +95,21 @@ class Runtime:
         """Open the event feed on the primary database."""
         return self.storage.store().open_feed()
 
+    @once
     def dead_letter_manager(self) -> "DeadLetterManager":
-        """Create the dead-letter manager."""
+        """Return the dead-letter manager."""
         return dead_letter_manager(self.settings, self.storage, self.messaging, self._exit_stack)
+
+    @once
+    def web_users(self) -> "WebUsers":
+        """Return the store of dashboard users and sessions, which has its own connection pool."""
+        from orderwright.infrastructure.postgres.web_users import WebUsers
+
+        return WebUsers(self.storage.open_pool("orderwright pages"))
+
+    @once
+    def api_tokens(self) -> "ApiTokens":
+        """Return the store of API tokens, which has its own connection pool."""
+        from orderwright.infrastructure.postgres.api_tokens import ApiTokens
+
+        return ApiTokens(self.storage.open_pool("orderwright api"))

@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
-from threading import Lock
 from typing import TYPE_CHECKING
 
+from orderwright.application.concurrency.once import once
 from orderwright.application.engine.wakeups import SendWakeUps, best_effort
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
 from orderwright.application.settings.startup_settings import Settings
@@ -27,8 +27,6 @@ class Messaging:
         self._settings = settings
         self._storage = storage
         self._exit_stack = exit_stack
-        self._lock = Lock()  # concurrent first requests must share their connections
-        self._wake_ups: WakeUps | None = None
 
     def broker(self) -> "Broker":
         """Return the configured broker. A `pgmq://` URL without a database uses the main database."""
@@ -60,17 +58,15 @@ class Messaging:
             broker.declare(QUEUES)
         return broker
 
+    @once
     def wake_ups(self) -> WakeUps:
         """Return the shared wake-up publisher."""
-        with self._lock:
-            if self._wake_ups is None:
-                broker = self.broker()  # not durable: a lost wake-up only causes a delay
-                publisher = replace(broker, settings=replace(broker.settings, durable=False)).publisher()
-                self._exit_stack.callback(publisher.close)
-                with suppress(BrokerUnavailable):
-                    publisher.declare([*QUEUES, DEAD_QUEUE])
-                self._wake_ups = WakeUps(publisher)
-        return self._wake_ups
+        broker = self.broker()  # not durable: a lost wake-up only causes a delay
+        publisher = replace(broker, settings=replace(broker.settings, durable=False)).publisher()
+        self._exit_stack.callback(publisher.close)
+        with suppress(BrokerUnavailable):
+            publisher.declare([*QUEUES, DEAD_QUEUE])
+        return WakeUps(publisher)
 
     def wakeup_sender(self) -> SendWakeUps:
         """Return a function that sends wake-ups after a commit. It logs broker outages instead of raising."""

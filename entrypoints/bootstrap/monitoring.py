@@ -4,11 +4,11 @@ The library for each feature is imported only if the settings enable that featur
 """
 
 from contextlib import ExitStack, nullcontext
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 import structlog
 
+from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
@@ -52,7 +52,8 @@ class Monitoring:
         """Return the intake's instrumentation."""
         return self._tracer.trace_submissions if self._tracer else nullcontext
 
-    @cached_property
+    @property
+    @once
     def _tracer(self) -> "OtlpTracer | None":
         if not self._settings.otlp_endpoint:
             return None

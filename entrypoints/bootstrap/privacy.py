@@ -7,10 +7,10 @@ encryption key.
 import time
 from collections.abc import Callable
 from datetime import datetime, timedelta
-from functools import cache
 from typing import TYPE_CHECKING
 
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
 from orderwright.infrastructure.serialization import codec
@@ -44,6 +44,11 @@ class Customers:
         storage = self._storage
         return CustomerFinder(keys=storage.person_keys(), key_store=storage.key_store(), orders=self._orders())
 
+    def pseudonyms(self, customer_id: str) -> list[str]:
+        """Return the pseudonyms for one of the shop's customer IDs."""
+        lookup = self._storage.key_store().lookup(CustomerIdentity(customer_id=customer_id))
+        return sorted(row.owner for row in self._storage.person_keys().of_person(lookup))
+
     def erasure_log(self) -> "ErasureLog":
         """Open the erasure log, which is stored outside the database."""
         from orderwright.application.privacy.erasure_log import ErasureLog
@@ -55,7 +60,7 @@ class Customers:
         """Create an eraser that acts on behalf of `operator`. If no process runs, it need not wait for cached keys."""
         from orderwright.application.privacy.erasure import Eraser
 
-        links, manager = self.email_links(processes_stopped=processes_stopped), cache(self._dead_letters)
+        links = self.email_links(processes_stopped=processes_stopped)
         return Eraser(
             keys=links.keys,
             orders=links.orders,
@@ -63,7 +68,7 @@ class Customers:
             dead_letters=self._storage.dead_letters(),
             erasure_log=self.erasure_log(),
             operator=operator,
-            discard=lambda ids, by: manager().discard(ids, by),
+            discard=lambda ids, by: self._dead_letters().discard(ids, by),
             wait_for_key_expiry=links.wait_for_key_expiry,
         )
 

@@ -2,10 +2,11 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from functools import cached_property, partial
+from functools import partial
 
 import structlog
 
+from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.leases.manager import LeaseManager
@@ -99,7 +100,8 @@ class Projections:
             require_unused(name, self._select(None))
         drop(self._direct, name, keep_live=keep_live)
 
-    @cached_property
+    @property
+    @once
     def _custom(self) -> list[Projection]:
         return load_custom(self._paths, READ_MODELS.values(), RETIRED_NAMES)
 

@@ -1,10 +1,10 @@
 """Build the read-only database queries that the CLI and the dashboard use."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
-from functools import cached_property
 from typing import TYPE_CHECKING
 
+from orderwright.application.concurrency.once import once
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, LiveSettings
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.reconciliation import ReconciliationQuery
     from orderwright.application.queries.stock import StockQuery
     from orderwright.application.returns.queries import ReturnsQuery
+    from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.application.shipping.pick_list import PickListQuery
 
@@ -50,7 +51,8 @@ class Queries:
         self._dead_letters = dead_letters
         self._stall = TtlCache(STALL_TTL_S, self._find_stall)
 
-    @cached_property
+    @property
+    @once
     def attention(self) -> "AttentionQuery":
         from orderwright.application.queries.attention import AttentionQuery
 
@@ -61,7 +63,8 @@ class Queries:
             projections=self.projection_status,
         )
 
-    @cached_property
+    @property
+    @once
     def order_detail(self) -> "OrderDetailQuery":
         from orderwright.application.queries.order_detail import OrderDetailQuery
 
@@ -73,7 +76,8 @@ class Queries:
             stall=self._stall,
         )
 
-    @cached_property
+    @property
+    @once
     def orders(self) -> "OrderListQuery":
         from orderwright.application.queries.order_list import OrderListQuery
 
@@ -84,13 +88,15 @@ class Queries:
             stall=self._stall,
         )
 
-    @cached_property
+    @property
+    @once
     def stock(self) -> "StockQuery":
         from orderwright.application.queries.stock import StockQuery
 
         return StockQuery(models=self._storage.read_models())
 
-    @cached_property
+    @property
+    @once
     def pick_list(self) -> "PickListQuery":
         from orderwright.application.shipping.pick_list import PickListQuery
 
@@ -100,23 +106,26 @@ class Queries:
             keys=self._storage.display_key_store,
         )
 
-    @cached_property
+    @property
+    @once
     def returns(self) -> "ReturnsQuery":
         from orderwright.application.returns.queries import ReturnsQuery
 
         return ReturnsQuery(store=self._storage.store(), models=self._storage.read_models().on_primary())
 
-    @cached_property
+    @property
     def label_documents(self) -> "LabelDocuments":
         return self._storage.label_documents()
 
-    @cached_property
+    @property
+    @once
     def jobs(self) -> "JobQuery":
         from orderwright.application.queries.jobs import JobQuery
 
         return JobQuery(store=self._storage.store(), diagnosis=self._storage.diagnosis(), policy=policy(self._settings))
 
-    @cached_property
+    @property
+    @once
     def pipeline(self) -> "PipelineQuery":
         from orderwright.application.queries.pipeline_overview import PipelineQuery
 
@@ -131,7 +140,8 @@ class Queries:
             stall=self._stall,
         )
 
-    @cached_property
+    @property
+    @once
     def audit_log(self) -> "AuditLogQuery":
         from orderwright.application.queries.audit_log import AuditLogQuery
 
@@ -145,13 +155,15 @@ class Queries:
             ),
         )
 
-    @cached_property
+    @property
+    @once
     def dead_letter(self) -> "DeadLetterQuery":
         from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
 
         return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.display_key_store)
 
-    @cached_property
+    @property
+    @once
     def reconciliation(self) -> "ReconciliationQuery":
         from orderwright.application.queries.reconciliation import ReconciliationQuery
 
@@ -162,11 +174,19 @@ class Queries:
         """Read-only access to the events."""
         return self._storage.store()
 
+    @once
     def tracking_url(self) -> Callable[[str, str], str]:
         """Return the function that builds the tracking links of customer emails."""
         from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
         return TrackingLinks(self._settings.tracking_url, self._settings.tracking_urls).url_for
+
+    @once
+    def print_batches(self, log_data_access: Callable[[str, Sequence[str]], None]) -> "PrintBatchBuilder":
+        """Return the builder of label and packing slip files, which reports each access to `log_data_access`."""
+        from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
+
+        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access)
 
     def event_count(self) -> int:
         return self._storage.diagnosis().events()[0]

@@ -9,7 +9,6 @@ from orderwright.entrypoints.bootstrap.process_config import warehouses
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
 from orderwright.infrastructure.gateways.provider_records import ProviderRecords
-from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.restored_database import Credentials, advance_counters, list_credentials
 from orderwright.infrastructure.postgres.restores import PostgresRestores
 from orderwright.infrastructure.postgres.web_users import WebUsers
@@ -43,8 +42,7 @@ def restore_log(runtime: Runtime) -> PostgresRestores:
 
 def reset_access(runtime: Runtime, *, dry_run: bool) -> Credentials:
     """End all logins and advance the counters, unless `dry_run`. Return who has access to the restored database."""
-    database = Database(runtime.storage.migrated_dsn(), application="orderwright recover", size=1)
-    runtime.on_close(database.close)
+    database = runtime.storage.open_pool("orderwright recover", size=1)
     if not dry_run:
         advance_counters(database)
         WebUsers(database).delete_all_sessions()

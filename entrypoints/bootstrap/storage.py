@@ -7,12 +7,12 @@ the same data directory use that server. The last process to exit stops the serv
 from collections.abc import Mapping
 from contextlib import ExitStack
 from functools import partial
-from threading import Lock
 from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode
 
 from psycopg.conninfo import conninfo_to_dict
 
+from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.schema_defects import summarize_migrations
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.health_queries import PoolerStatus
@@ -63,31 +63,22 @@ class Storage:
     def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._exit_stack = exit_stack
-        self._lock = Lock()  # concurrent first requests must share their connections
-        self._dsn: str | None = None
-        self._direct: str | None = None
         self._server: EmbeddedPostgres | None = None
-        self._store: PostgresStore | None = None
-        self._read_models: ReplicaRouter | None = None
-        self._outbox: Outbox | None = None
-        self._keys: PostgresPersonKeys | None = None
-        self._key_store: EnvelopeKeyStore | None = None
 
+    @once
     def dsn(self) -> str:
         """Return the database's DSN, starting the embedded server if no database is configured."""
-        if self._dsn is None:
-            url = self._settings.database_url
-            self._dsn = validate_dsn(url.get_secret_value()) if url else self._embedded()
-        return self._dsn
+        url = self._settings.database_url
+        return validate_dsn(url.get_secret_value()) if url else self._embedded()
 
+    @once
     def direct_dsn(self) -> str:
         """Return a DSN that bypasses the connection pooler, for session-level operations."""
-        if self._direct is None:
-            url = self._settings.direct_url
-            self._direct = validate_dsn(url.get_secret_value(), "direct_url") if url else self.dsn()
-            if url and same_database(self.dsn(), self._direct) is False:
-                raise Misconfigured("the settings direct_url and database_url must point to the same database")
-        return self._direct
+        url = self._settings.direct_url
+        direct = validate_dsn(url.get_secret_value(), "direct_url") if url else self.dsn()
+        if url and same_database(self.dsn(), direct) is False:
+            raise Misconfigured("the settings direct_url and database_url must point to the same database")
+        return direct
 
     def _embedded(self) -> str:
         self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
@@ -113,32 +104,33 @@ class Storage:
             raise Misconfigured(f"the database lacks {summarize_migrations(pending)}: run `orderwright migrate up`")
         return dsn
 
+    @once
     def store(self) -> PostgresStore:
         """Return the event store and job queue."""
-        with self._lock:
-            if self._store is None:
-                self._store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn())
-                self._exit_stack.callback(self._store.close)
-        return self._store
+        store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn())
+        self._exit_stack.callback(store.close)
+        return store
+
+    def open_pool(self, application: str, *, size: int = 2, dsn: str | None = None) -> Database:
+        """Open a dedicated connection pool, by default to the main database."""
+        database = Database(self.migrated_dsn() if dsn is None else dsn, application=application, size=size)
+        self._exit_stack.callback(database.close)
+        return database
 
     def append_listener(self) -> PostgresAppendListener:
         """Create a listener for append notifications. The caller must close it."""
         return PostgresAppendListener(self.direct_dsn())
 
+    @once
     def person_keys(self) -> PostgresPersonKeys:
         """Return the table of customer keys, using the `keys_url` login if set."""
         url = self._settings.keys_url
         if url is None:
             return self.store().person_keys
-        with self._lock:
-            if self._keys is None:
-                dsn = validate_dsn(url.get_secret_value(), "keys_url")
-                if same_database(self.dsn(), dsn) is False:
-                    raise Misconfigured("the settings keys_url and database_url must point to the same database")
-                database = Database(dsn, application="orderwright keys", size=2)
-                self._exit_stack.callback(database.close)
-                self._keys = PostgresPersonKeys(database.connection, reads_events=False)
-        return self._keys
+        dsn = validate_dsn(url.get_secret_value(), "keys_url")
+        if same_database(self.dsn(), dsn) is False:
+            raise Misconfigured("the settings keys_url and database_url must point to the same database")
+        return PostgresPersonKeys(self.open_pool("orderwright keys", dsn=dsn).connection, reads_events=False)
 
     def key_store(self) -> EnvelopeKeyStore:
         """Return the key store. Raises `Misconfigured` if the master key does not match the database."""
@@ -153,18 +145,18 @@ class Storage:
         except KeyAccessDenied:
             return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), placeholder=REDACTED_PLACEHOLDER)
 
+    @once
     def unchecked_key_store(self) -> EnvelopeKeyStore:
         """Return the key store without verifying the master key, for callers that may not need or have key access."""
-        if self._key_store is None:
-            secrets = (self._settings.master_key, self._settings.previous_master_key)
-            masters = MasterKeys([secret.get_secret_value() for secret in secrets if secret])
-            self._key_store = EnvelopeKeyStore(self.person_keys(), masters)
-        return self._key_store
+        secrets = (self._settings.master_key, self._settings.previous_master_key)
+        masters = MasterKeys([secret.get_secret_value() for secret in secrets if secret])
+        return EnvelopeKeyStore(self.person_keys(), masters)
 
     def label_files(self) -> "LabelFiles":
         """Return the table of encrypted label files."""
         return self.store().label_files(self._settings.label_retention_days)
 
+    @once
     def label_documents(self) -> "LabelDocuments":
         """Return the query for printable labels."""
         from orderwright.application.shipping.label_documents import LabelDocuments
@@ -175,16 +167,15 @@ class Storage:
         """Return the dead-letter store."""
         return PostgresDeadLetters(self.store(), self.unchecked_key_store())
 
+    @once
     def outbox(self) -> "Outbox | None":
         """Return the outbox in the application's database, or None if `outbox_url` is not set."""
-        if self._outbox is None and (url := self._settings.outbox_url):
-            from orderwright.infrastructure.outbox.reader import PostgresOutbox
+        if not (url := self._settings.outbox_url):
+            return None
+        from orderwright.infrastructure.outbox.reader import PostgresOutbox
 
-            dsn = validate_dsn(url.get_secret_value(), "outbox_url")
-            database = Database(dsn, application="orderwright outbox", size=1)
-            self._exit_stack.callback(database.close)
-            self._outbox = PostgresOutbox(database)
-        return self._outbox
+        dsn = validate_dsn(url.get_secret_value(), "outbox_url")
+        return PostgresOutbox(self.open_pool("orderwright outbox", size=1, dsn=dsn))
 
     def durability(self) -> Mapping[str, str]:
         """Verify durability before writing orders. Raises `Misconfigured` if it is off without `accept_data_loss`."""
@@ -204,14 +195,12 @@ class Storage:
 
         return Projections(self.migrated_dsn(), direct=self.direct_dsn(), paths=self._settings.projections)
 
+    @once
     def read_models(self) -> "ReplicaRouter":
         """Return the router for read model queries."""
         from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
 
-        with self._lock:
-            if self._read_models is None:
-                self._read_models = ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
-        return self._read_models
+        return ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
 
     def diagnosis(self) -> HealthQueries:
         """Return the diagnostic queries for the database and the job queue."""
@@ -225,6 +214,8 @@ class Storage:
 
 
 class Maintenance:
+    """The administrative operations that code outside this package may run on the database."""
+
     def __init__(self, settings: Settings, storage: Storage) -> None:
         self._settings = settings
         self._storage = storage

@@ -1,7 +1,7 @@
 """`orderwright tokens`: manage the bearer tokens of the HTTP API."""
 
 import re
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -10,10 +10,6 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
-
-if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.bootstrap.web import ApiTokens
 
 app = group("tokens", "Manage the bearer tokens of the HTTP API.")
 
@@ -38,7 +34,7 @@ def create(
             "letter or digit"
         )
     with cli.runtime() as runtime:
-        print(_tokens(runtime).create(name, scopes, actor=current_actor()))
+        print(runtime.api_tokens().create(name, scopes, actor=current_actor()))
     cli.echo(f"created token {name}; store it now, because it cannot be shown again")
 
 
@@ -46,7 +42,7 @@ def create(
 def list_tokens(cli: Cli) -> None:
     """List API tokens with their scopes and last use."""
     with cli.runtime() as runtime:
-        rows = [token._asdict() for token in _tokens(runtime).all()]
+        rows = [token._asdict() for token in runtime.api_tokens().all()]
     columns = ["name", "scopes", "created_at", "last_used_at", "revoked_at"]
     cli.rows(rows, columns, empty="no tokens: create one with `orderwright tokens create NAME --scope read`")
 
@@ -55,11 +51,5 @@ def list_tokens(cli: Cli) -> None:
 def revoke(cli: Cli, name: Name) -> None:
     """Revoke an API token. The API rejects all further requests that use the token."""
     with cli.runtime() as runtime:
-        _tokens(runtime).revoke(name, actor=current_actor())
+        runtime.api_tokens().revoke(name, actor=current_actor())
     cli.echo(f"revoked token {name}")
-
-
-def _tokens(runtime: "Runtime") -> "ApiTokens":
-    from orderwright.entrypoints.bootstrap.web import api_tokens
-
-    return api_tokens(runtime)

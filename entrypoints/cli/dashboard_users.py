@@ -15,7 +15,6 @@ from orderwright.entrypoints.web.dashboard.roles import Role
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.bootstrap.web_users import WebUsers
 
 app = group("users", "Manage dashboard users and their roles.")
 
@@ -51,7 +50,7 @@ def add(
         )
     password = None if no_password else _read_password_hash(name)
     with cli.runtime() as runtime:
-        if not _users(runtime).add(name, role.value, password):
+        if not runtime.web_users().add(name, role.value, password):
             raise CommandRefused(f"user {name} already exists")
         _audit(runtime, name, f"may {role.value}")
     cli.echo(f"added user {name} with role {role.value}")
@@ -61,7 +60,7 @@ def add(
 def list_users(cli: Cli) -> None:
     """List users and their roles."""
     with cli.runtime() as runtime:
-        rows = [user._asdict() for user in _users(runtime).all()]
+        rows = [user._asdict() for user in runtime.web_users().all()]
     cli.rows(
         rows,
         ["name", "role", "has_password", "made_at"],
@@ -73,7 +72,7 @@ def list_users(cli: Cli) -> None:
 def remove(cli: Cli, name: Name) -> None:
     """Remove a user and end their sessions immediately."""
     with cli.runtime() as runtime:
-        users = _users(runtime)
+        users = runtime.web_users()
         _require_user(name, found=users.remove(name))
         _audit(runtime, name, "removed")
         if users.is_empty():
@@ -89,7 +88,7 @@ def password(cli: Cli, name: Name) -> None:
     """Change a user's password and end all their sessions."""
     password_hash = _read_password_hash(name)
     with cli.runtime() as runtime:
-        _require_user(name, found=_users(runtime).set_password(name, password_hash))
+        _require_user(name, found=runtime.web_users().set_password(name, password_hash))
         _audit(runtime, name, "another password")
     cli.echo(f"{name} has a new password")
 
@@ -98,20 +97,14 @@ def password(cli: Cli, name: Name) -> None:
 def set_role(cli: Cli, name: Name, role: Annotated[Role, typer.Argument(help=ROLE_HELP)]) -> None:
     """Change a user's role."""
     with cli.runtime() as runtime:
-        _require_user(name, found=_users(runtime).set_role(name, role.value))
+        _require_user(name, found=runtime.web_users().set_role(name, role.value))
         _audit(runtime, name, f"may {role.value}")
     cli.echo(f"user {name} now has role {role.value}")
 
 
-def _users(runtime: "Runtime") -> "WebUsers":
-    from orderwright.entrypoints.bootstrap.web_users import web_users
-
-    return web_users(runtime)
-
-
 def _audit(runtime: "Runtime", name: str, change: str) -> None:
     """Record an account change in the data access log, because it affects who can read personal data."""
-    _users(runtime).log_data_access(current_actor(), [f"user {name}: {change}"])
+    runtime.web_users().log_data_access(current_actor(), [f"user {name}: {change}"])
 
 
 def _require_user(name: str, *, found: bool) -> None:

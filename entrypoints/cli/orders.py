@@ -92,9 +92,8 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
 
 def _customers_by_email(cli: Cli, runtime: "Runtime", email: str) -> list[str]:
     from orderwright.application.queries.audit_log import EMAIL_SEARCH
-    from orderwright.entrypoints.bootstrap.web_users import web_users
 
-    customers, users = runtime.queries.orders.customers_by_email(email), web_users(runtime)
+    customers, users = runtime.queries.orders.customers_by_email(email), runtime.web_users()
     if users.can_log_data_access():
         users.log_data_access(current_actor(), [EMAIL_SEARCH])
     else:

@@ -24,7 +24,7 @@ from orderwright.application.api.submission import SubmitResult
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.web import api_backend, api_tokens
+from orderwright.entrypoints.bootstrap.web import api_backend
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ class ApiApplication:
     def __init__(self, runtime: Runtime) -> None:
         self._backend = api_backend(runtime)
         self._backend.intake("api")  # checks the master key, the payment settings and durability
-        self._tokens = api_tokens(runtime)
+        self._tokens = runtime.api_tokens()
         self._rate_limit = RateLimit(runtime.settings.api_rate_limit)
         self._openapi = msgspec.json.encode(openapi_document())
         rules = [

@@ -26,7 +26,7 @@ from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 if TYPE_CHECKING:
     from orderwright.application.settings.startup_settings import Settings
-    from orderwright.entrypoints.bootstrap.web_users import WebUsers
+    from orderwright.entrypoints.bootstrap import WebUsers
 
 SESSION_COOKIE = "orderwright"
 KEY_COOKIE = "orderwright-key"

@@ -11,7 +11,7 @@ from orderwright.entrypoints.web.dashboard.auth import KEY_COOKIE, SECURE_SESSIO
 from orderwright.entrypoints.web.dashboard.request_context import Page
 
 if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap.web_users import WebUsers
+    from orderwright.entrypoints.bootstrap import WebUsers
     from orderwright.entrypoints.web.dashboard.responses import ResponseBuilder
 
 

@@ -9,7 +9,6 @@ from orderwright.application.api.scopes import Scope
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.web import api_tokens
 from orderwright.entrypoints.web.server import Address
 from orderwright.entrypoints.web.web_process import build_web_process
 
@@ -19,7 +18,7 @@ class ApiServer:
 
     def __init__(self, runtime, port):
         self.url = f"http://127.0.0.1:{port}"
-        self.tokens = api_tokens(runtime)
+        self.tokens = runtime.api_tokens()
         self.token = self.tokens.create("shop", Scope, actor="test")
         self._pool = urllib3.HTTPConnectionPool("127.0.0.1", port, retries=False, timeout=30)
         runtime.on_close(self._pool.close)

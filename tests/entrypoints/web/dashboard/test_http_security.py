@@ -12,7 +12,6 @@ import pytest
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, MAX_HEADER_BYTES, Address
@@ -60,7 +59,7 @@ class SessionClient:
 def client(database: str) -> Iterator[SessionClient]:
     """A client for a user with the operate role, not yet signed in."""
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
-        web_users(runtime).add("ada", "operate", hash_password(PASSWORD))
+        runtime.web_users().add("ada", "operate", hash_password(PASSWORD))
         web = Web(build_web_process(runtime, ["dashboard"], Address(), heartbeat=NullHeartbeat()), runtime)
         yield SessionClient(web.port)
         web.stop()
