@@ -11,11 +11,10 @@ from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap import process_config
-from orderwright.entrypoints.bootstrap.alerts import Alerts
 from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, Coordination, LiveSettings
 from orderwright.entrypoints.bootstrap.external_services import Gateway, Webhooks
 from orderwright.entrypoints.bootstrap.messaging import Messaging, dead_letter_manager
-from orderwright.entrypoints.bootstrap.monitoring import Monitoring
+from orderwright.entrypoints.bootstrap.monitoring import Alerts, Monitoring
 from orderwright.entrypoints.bootstrap.outgoing_webhooks import OutgoingWebhooks
 from orderwright.entrypoints.bootstrap.privacy import Customers
 from orderwright.entrypoints.bootstrap.queries import Queries

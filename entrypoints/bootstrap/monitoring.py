@@ -1,9 +1,10 @@
-"""Set up metrics and tracing for a process.
+"""Set up metrics and tracing for a process, and build the adapters that send alerts.
 
 The library for each feature is imported only if the settings enable that feature.
 """
 
 from contextlib import ExitStack, nullcontext
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 import structlog
@@ -12,12 +13,20 @@ from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
+from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.provider import AdapterContext
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from prometheus_client import CollectorRegistry
 
     from orderwright.application.intake.accept import TraceSubmissions
+    from orderwright.application.ports.alerts import AlertMailer, DailyStats
     from orderwright.infrastructure.monitoring.tracing import OtlpTracer
+    from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
 
 log = structlog.get_logger()
 
@@ -65,3 +74,44 @@ class Monitoring:
         tracer = OtlpTracer(self._settings.otlp_endpoint)
         self._exit_stack.callback(tracer.close)
         return tracer
+
+
+class Alerts:
+    """Factory for the alerting adapters, which close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._exit_stack = exit_stack
+
+    def mailer(self) -> "AlertMailer":
+        """Create the sender for `alert_mail`, using the SMTP server for customer emails. Raises `Misconfigured`."""
+        settings = self._settings
+        if not settings.alert_mail:
+            raise Misconfigured(
+                "alerts have no recipient: set `alert_mail` to an email address (docs/operations/monitoring.md)"
+            )
+        provider = providers.selected("mail", settings)
+        if provider is None or provider.alert_mailer is None:
+            raise Misconfigured(
+                "`alert_mail` needs a mail server: set `mail_service` to smtps://user@host (docs/how-to/email.md)"
+            )
+        return provider.alert_mailer(AdapterContext(settings, self._exit_stack))
+
+    def state_store(self) -> "PostgresAlertState":
+        """Return the store that records which alerts were sent."""
+        from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
+
+        return PostgresAlertState(self._storage.dsn())
+
+    def daily_stats(self, since: datetime, until: datetime) -> "DailyStats":
+        """Return order and payment statistics for the period."""
+        from orderwright.infrastructure.postgres.daily_stats import read_daily_stats
+
+        return read_daily_stats(self._storage.dsn(), since, until)
+
+    def database_directory(self) -> "Path | None":
+        """Return PostgreSQL's data directory if it is on this host."""
+        from orderwright.infrastructure.postgres.data_directory import find_data_directory
+
+        return find_data_directory(self._storage.dsn())
