@@ -96,6 +96,12 @@ migration: venv-dev ## make the next migration from the changed files of migrati
 reference: venv-dev ## regenerate the CLI, Python API, event and order references, and migrations/objects.jsonl
 	@$(BIN)/python -m tools.reference
 
+.PHONY: docs
+docs: venv-dev ## build the documentation site in build/docs; a broken link or anchor fails the build
+	@rm -rf build/docs build/doctrees
+	@$(BIN)/sphinx-build --quiet --fail-on-warning --conf-dir tools/site --doctree-dir build/doctrees . build/docs
+	@echo "Open build/docs/index.html in a browser."
+
 .PHONY: screenshots
 screenshots: venv-dev ## regenerate the README screenshots (needs Chromium)
 	@$(BIN)/python -m tools.screenshots

@@ -1,4 +1,4 @@
-"""Check the links, anchors and source paths in the documentation."""
+"""Check the references to and from the documentation that `make docs`, which checks links and anchors, cannot see."""
 
 import re
 from pathlib import Path
@@ -23,22 +23,6 @@ def prose(page: Path) -> str:
 
 def links(page: Path) -> list[tuple[Path, str]]:
     return [((page.parent / path).resolve() if path else page, anchor) for path, anchor in LINK.findall(prose(page))]
-
-
-def anchors(page: Path) -> set[str]:
-    """Return the anchors that GitHub generates for the headings."""
-    headings = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-@each_page
-def test_links_and_anchors_resolve(page: Path) -> None:
-    broken = [
-        f"{target}#{anchor}"
-        for target, anchor in links(page)
-        if not target.exists() or (anchor and anchor not in anchors(target))
-    ]
-    assert not broken
 
 
 @each_page

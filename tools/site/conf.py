@@ -1,0 +1,27 @@
+"""Configure Sphinx for `make docs`, which builds a site from the Markdown pages of the repository.
+
+The site uses Sphinx with MyST because MyST parses CommonMark, as GitHub does, and Sphinx's search needs no server.
+"""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parent))
+
+project = html_title = "Orderwright"
+extensions = ["myst_parser", "repository_pages"]
+root_doc = "README"
+source_suffix = {".md": "markdown"}
+include_patterns = ["*.md", "docs/**", "examples/**/README.md", "tests/README.md"]
+exclude_patterns = [".*", "build", "src", "venv"]  # Sphinx would search these directories for pages
+
+myst_heading_anchors = 6
+myst_all_links_external = True  # `repository_pages` resolves and checks the relative links
+smartquotes = False  # Sphinx would turn the `--` of an option into a dash
+highlight_language = "text"
+suppress_warnings = ["misc.highlighting_failure"]  # some examples contain placeholders
+
+html_theme = "furo"
+html_copy_source = False
+html_show_copyright = False
+html_use_index = False
