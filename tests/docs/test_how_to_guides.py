@@ -14,6 +14,7 @@ from tests.waiting import await_that
 
 RUNNING = Page("docs/operations/one-server.md")
 LIFECYCLE = Page("docs/design/order-lifecycle.md")
+ORDERS = Page("docs/how-to/manage-orders.md")
 RUNBOOK = Page("docs/operations/runbook.md")
 PAGES = [
     Page(f"docs/{name}.md")
@@ -43,6 +44,8 @@ def test_documented_commands_succeed_and_produce_the_documented_events(
             for title in ("Diagnose a problem", "Circuit breakers", "Dead letters", "Reconciliation"):
                 runner.run(*RUNBOOK.shell_blocks_under(title))
             output = runner.run_pages(*PAGES)
+            find_orders, receive_stock, *_ = ORDERS.blocks("sh")
+            output += runner.run(find_orders + receive_stock)
         await_that(lambda: "OrderClosed" in runner.run("orderwright orders timeline WEB-2001"), within_s=60)
         recorded = {event["type"] for event in runner.json("orders", "timeline", "WEB-2001")}
         runner.run(stop)
