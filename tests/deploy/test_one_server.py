@@ -130,7 +130,7 @@ def destroy(sandbox: Sandbox, version: str) -> None:
     """Simulate a power failure with disk loss: kill PostgreSQL and the WAL receiver, and delete the data."""
     data = f"/var/lib/postgresql/{version}/main"
     sandbox.run_script(
-        f"kill -9 $(cat /run/units/pg_receivewal@*) $(head -n 1 {data}/postmaster.pid) && rm -r {data}/base"
+        f"kill -9 $(cat /run/units/pg_receivewal@*) $(head -n 1 {data}/postmaster.pid) && rm -rf {data}/base"
     )
 
 
