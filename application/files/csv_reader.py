@@ -22,6 +22,7 @@ _DELIMITERS = ",;\t|"
 _NUMBER = re.compile(r"[+-]?[0-9][0-9.,]*")
 _SPLIT_NUMBER = re.compile(r"[+-]?[1-9][0-9]{0,2},[0-9]{3}(\.[0-9]+)?")
 _UNCLOSED_QUOTE = 'a quote (") is not closed at the end of its cell; close it, or write "" for a literal quote'
+_CUT_OFF = "the file appears to be cut off inside this row"
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,12 +83,12 @@ class Table:
 
     @contextmanager
     def open(
-        self, text: TextLines, *, literal_quotes: bool = False, check_end: bool = False
+        self, text: TextLines, *, literal_quotes: bool = False, allow_footnote: bool = False
     ) -> "Iterator[tuple[Header, Iterator[tuple[int, list[str]]]]]":
         """Give the header, and all cells of each row with its line number, in one pass. Raises `CommandRefused`.
 
-        With `literal_quotes`, a tab-separated file may have unescaped quotes. `check_end` rejects a file that appears
-        to be cut off inside its last row.
+        With `literal_quotes`, a tab-separated file may have unescaped quotes. With `allow_footnote`, a last line
+        that is a single cell of several words is not a sign that the file was cut off.
         """
         self._warnings, self._warning_count = [], 0
         source = iter(text)
@@ -96,8 +97,8 @@ class Table:
             header = self._find_header(lines)
             if literal_quotes and header.delimiter == "\t":
                 lines = (_escape_quotes(line, len(header.names)) for line in lines)
-            records = self._records(header, lines)
-            yield header, _aligned(header, self._complete(header, records, text) if check_end else records, self._at)
+            records = self._complete(header, self._records(header, lines), text, allow_footnote=allow_footnote)
+            yield header, _aligned(header, records, self._at)
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None
         finally:
@@ -106,7 +107,8 @@ class Table:
             self.warn(notice)
 
     def _rows(self) -> Iterator[Row]:
-        with self.open(TextLines(self._path)) as (header, rows):
+        needs_several_cells = sum(column.required for column in self._columns) > 1
+        with self.open(TextLines(self._path), allow_footnote=needs_several_cells) as (header, rows):
             known = header.indexes.values()
             others = [(i, name or f"column {i + 1}") for i, name in enumerate(header.names) if i not in known]
             absent = {column.name: "" for column in self._columns}
@@ -115,14 +117,20 @@ class Table:
                 yield Row(self._at(line), values, [name for index, name in others if cells[index]])
 
     def _complete(
-        self, header: "Header", records: Iterator[tuple[int, list[str]]], text: TextLines
+        self, header: "Header", records: Iterator[tuple[int, list[str]]], text: TextLines, *, allow_footnote: bool
     ) -> Iterator[tuple[int, list[str]]]:
-        line, cells = header.line, header.names
+        """Skip blank rows, repeated headers and code fences. Then check a last row that has no line break."""
+        line, cells, is_skipped = header.line, header.names, False
         for line, cells in records:
-            yield line, cells
-        if text.ends_mid_line and len(cells) < len(header.names):
+            if not (is_skipped := not any(cells) or cells in (header.names, ["```"])):
+                yield line, cells
+        if is_skipped or not text.ends_mid_line or (allow_footnote and len(cells) == 1 and " " in cells[0]):
+            return
+        if len(cells) < len(header.names):
             advice = "export the file again. If the row is complete, add a line break at its end"
-            raise CommandRefused(f"the file appears to be cut off inside this row; {advice}", field=self._at(line))
+            raise CommandRefused(f"{_CUT_OFF}; {advice}", field=self._at(line))
+        if line == header.line or len(cells) - 1 in header.indexes.values():
+            self.warn(f"{self._at(line)} ends without a line break; check that its last value was not cut off")
 
     def _find_header(self, lines: Iterator[str]) -> "Header":
         required = [column.name for column in self._columns if column.required]
@@ -177,7 +185,7 @@ class Table:
                 self.warn(f"{self._at(number)} is above the header and was skipped")
 
     def _records(self, header: "Header", lines: Iterator[str]) -> Iterator[tuple[int, list[str]]]:
-        """Yield each record with the number of its first line, skipping repeated headers and code fences."""
+        """Yield each record with the number of its first line."""
         terminated = (line + "\n" for line in lines)
         reader = csv.reader(terminated, delimiter=header.delimiter, skipinitialspace=True, strict=True)
         start = header.line + 1
@@ -188,14 +196,18 @@ class Table:
                 spanned = header.delimiter.join(record).split("\n") if end > start else ()
                 if spanned and sum(map(header.resembles_row, spanned)) > 1:
                     raise CommandRefused(_UNCLOSED_QUOTE, field=self._at(start))
-                if any(cells) and cells not in (header.names, ["```"]):
-                    yield start, cells
+                yield start, cells
                 start = end + 1
         except csv.Error as error:
-            raise CommandRefused(
-                f"{error}; check for an unclosed quote" if "limit" in str(error) else _UNCLOSED_QUOTE,
-                field=self._at(start),
-            ) from None
+            reason = _UNCLOSED_QUOTE
+            if "limit" in str(error):
+                reason = (
+                    f"a cell is too long (over {csv.field_size_limit():,} characters); shorten it, or check for an "
+                    "unclosed quote"
+                )
+            elif "end of data" in str(error):
+                reason += ". If this is the last row, the file may be cut off"
+            raise CommandRefused(reason, field=self._at(start)) from None
 
     def _at(self, line: int) -> str:
         return f"{self._path} line {line}"
@@ -247,6 +259,7 @@ def _escape_quotes(line: str, width: int) -> str:
 
 
 def _split(line: str, delimiter: str) -> list[str]:
+    line = line[: csv.field_size_limit()]  # `Table._records` reports an overlong cell, with its line number
     return [cell.strip() for cell in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), ())]
 
 

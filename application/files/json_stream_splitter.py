@@ -9,6 +9,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.domain.errors import OrderwrightError
 
 MAX_LINE_BYTES = 64 * 1_048_576
@@ -40,20 +41,26 @@ class EndlessLineError(OrderwrightError):
 
 
 def read_documents(chunks: Iterable[bytes], *, limit: int, key: bytes = b'"order_id"') -> Iterator[list[NumberedLine]]:
-    """Yield, for each input chunk, the documents that it completes. Raises `EndlessLineError`.
+    """Yield, for each input chunk, the documents that it completes.
 
-    `key` must be a field that occurs in every top-level document and in no nested object.
+    `key` must be a field that occurs in every top-level document and in no nested object. Raises `EndlessLineError`,
+    or `UnreadableTextError` after the last document if the input ends inside an array.
     """
     splitter = _Splitter(limit, key)
     for chunk in chunks:
         yield splitter.feed(chunk)
     yield splitter.end()
+    if splitter.open_arrays > 0:
+        raise UnreadableTextError(
+            "the file appears to be cut off, because its JSON array has no closing bracket; export the file again"
+        )
 
 
 class _Splitter:
     """Incremental splitter. `_parts` buffers the current document and `_depth` counts its open brackets."""
 
     def __init__(self, limit: int, key: bytes) -> None:
+        self.open_arrays = 0
         self._key = key
         self._max_size = limit + 1  # allow for a trailing CR
         self._documents: list[NumberedLine] = []
@@ -120,13 +127,15 @@ class _Splitter:
         offset = 0
         while not self._skip_line:
             if not self._depth:
-                offset = _SEPARATORS.match(text, offset).end()  # type: ignore[union-attr]  # always matches
+                separators = _SEPARATORS.match(text, offset)[0]  # type: ignore[index]  # always matches
+                self.open_arrays = max(self.open_arrays + separators.count(b"[") - separators.count(b"]"), 0)
+                offset += len(separators)
                 if offset == len(text):
                     break
                 if text[offset] != b"{"[0]:
                     is_whole = ends_line and not self._in_line and len(text) <= self._max_size
                     self._documents.append(NumberedLine(self._line_number, text[offset:] if is_whole else None))
-                    self._skip_line = True
+                    self._skip_line, self.open_arrays = True, 0  # the skipped text may close the array
                     break
                 self._start_line = self._line_number
                 self._indent = text[:offset] if _LONE_BRACE.match(text, offset) and not text[:offset].strip() else None

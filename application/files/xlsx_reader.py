@@ -3,12 +3,12 @@
 import re
 import warnings
 from collections.abc import Generator, Iterator
-from contextlib import closing
+from io import RawIOBase
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import IO, Any, BinaryIO
 from zipfile import ZipFile
 
-from orderwright.application.files.text_files import TextLines, UnreadableTextError
+from orderwright.application.files.text_files import CHUNK, TextLines, UnreadableTextError
 
 SIGNATURES = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")  # the second is .xls or an encrypted workbook
 MAX_UNPACKED_MB = 200
@@ -17,31 +17,56 @@ MAX_ROWS = 1_048_576
 MAX_COLUMNS = 1_000
 
 _LINE_BREAKS = re.compile(r"(?:_x000D_|[\r\n])+")
+_SHEET = re.compile(r"xl/worksheets/[^/]+\.xml")
+# A cell without `r` takes its column from the cell before it, which must then stay.
+_EMPTY_CELL = re.compile(
+    rb"<(?:x:)?c\b[^<>]*+(?:(?<=/)>|>(?:<f\b[^<>]*+(?:(?<=/)>|>[^<]*+</f>))?(?:<v ?/>|<v></v>)?</(?:x:)?c>)\s*+"
+    rb"(?=<(?:x:)?c r=|</(?:x:)?row>)"
+)
+# Short runs stay, so that rows without `r` keep their numbers.
+_EMPTY_ROWS = re.compile(rb"(?:<(?:x:)?row\b[^<>]*+(?:(?<=/)>|>\s*+</(?:x:)?row>)\s*+){20,}+")
 
 
 class XlsxLines(TextLines):
-    """Yields one line per row. Formulas give their saved results. Iteration raises `UnreadableTextError`."""
+    """Yields one line per row. Formulas give their saved results. Iteration raises `UnreadableTextError`.
+
+    `fractions` has the positions of the cells in the latest row that hold floating-point numbers.
+    """
 
     def __init__(self, path: Path, sheet: str = "") -> None:
         super().__init__(path)
         self._sheet = sheet
+        self.fractions: list[int] = []
 
     def __iter__(self) -> Generator[str, None, None]:
-        from openpyxl import load_workbook
+        from openpyxl.reader.excel import ExcelReader
 
         with self.path.open("rb") as file, warnings.catch_warnings():
             warnings.filterwarnings("ignore", module="openpyxl")  # about styles and extensions that it cannot save
             try:
                 _check_size(file)
-                with closing(load_workbook(file, read_only=True, data_only=True, keep_links=False)) as workbook:
-                    yield from _lines(self._select(workbook.worksheets))
+                reader = ExcelReader(file, read_only=True, data_only=True, keep_links=False)
+                with _Archive(file) as reader.archive:
+                    reader.read()
+                    yield from self._lines(self._select(reader.wb.worksheets))
             except UnreadableTextError:
                 raise
             except Exception as error:  # openpyxl raises many exception types for damaged files
                 raise UnreadableTextError(
-                    "the file is compressed, damaged, password-protected, or an .xls or .ods spreadsheet: "
+                    "the file is compressed, cut off, damaged, password-protected, or an .xls or .ods spreadsheet: "
                     "unpack it, or save it as .xlsx or CSV"
                 ) from error
+
+    def _lines(self, sheet: Any) -> Iterator[str]:  # noqa: ANN401 - openpyxl has no annotations
+        sheet.reset_dimensions()  # some programs declare too few rows
+        for number, row in enumerate(sheet.iter_rows(), 1):
+            if number > MAX_ROWS or any(cell.value is not None for cell in row[MAX_COLUMNS:]):
+                raise UnreadableTextError(
+                    f"the sheet has more than {MAX_ROWS} rows or {MAX_COLUMNS} columns: save it as CSV"
+                )
+            self.fractions = [index for index, cell in enumerate(row) if isinstance(cell.value, float)]
+            cells = ["" if cell.value is None else _cell(cell.value, cell.number_format) for cell in row]
+            yield ";".join(cells).rstrip(";")
 
     def _select(self, sheets: list[Any]) -> Any:  # noqa: ANN401 - openpyxl has no annotations
         visible = [sheet for sheet in sheets if sheet.sheet_state == "visible"]
@@ -63,6 +88,30 @@ class XlsxLines(TextLines):
         raise UnreadableTextError(f"there is no sheet {self._sheet!r}; the sheets are {[s.title for s in visible]}")
 
 
+class _Archive(ZipFile):
+    """A workbook whose sheets are read without their empty ranges, which openpyxl would take minutes to parse."""
+
+    def open(self, name: Any, *arguments: Any, **options: Any) -> Any:  # noqa: ANN401 - passed on unchanged
+        part = super().open(name, *arguments, **options)
+        return _SheetWithoutEmptyRanges(part) if _SHEET.fullmatch(str(name)) else part
+
+
+class _SheetWithoutEmptyRanges(RawIOBase):
+    def __init__(self, xml: IO[bytes]) -> None:
+        self._xml = xml
+
+    def read(self, _size: int = -1, /) -> bytes:
+        """Return the next chunk of any size. An empty element that spans two chunks stays, which is harmless."""
+        while chunk := self._xml.read(CHUNK):
+            if kept := _EMPTY_ROWS.sub(b"", _EMPTY_CELL.sub(b"", chunk)):
+                return kept
+        return b""
+
+    def close(self) -> None:
+        self._xml.close()
+        super().close()
+
+
 def _check_size(file: BinaryIO) -> None:
     """Check the declared sizes. `zipfile` never unpacks more than those."""
     with ZipFile(file) as archive:
@@ -73,22 +122,12 @@ def _check_size(file: BinaryIO) -> None:
             raise UnreadableTextError(f"the workbook unpacks to more than {limit} MB of {noun}: save it as CSV")
 
 
-def _lines(sheet: Any) -> Iterator[str]:  # noqa: ANN401 - openpyxl has no annotations
-    sheet.reset_dimensions()  # some programs declare too few rows
-    for number, row in enumerate(sheet.iter_rows(), 1):
-        if number > MAX_ROWS or len(row) > MAX_COLUMNS:
-            raise UnreadableTextError(
-                f"the sheet has more than {MAX_ROWS} rows or {MAX_COLUMNS} columns: save it as CSV"
-            )
-        yield ";".join(["" if cell.value is None else _cell(cell.value, cell.number_format) for cell in row]).rstrip(
-            ";"
-        )
-
-
 def _cell(value: object, number_format: str) -> str:
     if isinstance(value, int | float) and not isinstance(value, bool):
         if "%" in number_format:
             return f"{value:%}"
+        if 0 < abs(value) < 0.001:  # the format below would give scientific notation
+            return f"{value:.10f}"
         # Spreadsheets keep 15 digits. A longer ID comes out in scientific notation, which callers reject.
         return f"{round(value, 10):.15G}".zfill(0 if number_format.strip("0") else len(number_format))
     return '"' + _LINE_BREAKS.sub(" ", str(value)).replace('"', '""') + '"'

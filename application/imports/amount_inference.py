@@ -7,6 +7,7 @@ interpretation produces that total, the module rejects the order.
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from decimal import Decimal
 from typing import Any
 
 from orderwright.application.submission.totals import spread
@@ -14,9 +15,11 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Money
 
+_NEGLIGIBLE_BALANCE = 5  # minor units
+
 
 class TotalMismatch(CommandRefused):
-    """The amounts of an order do not add up to its stated total."""
+    """The amounts of an order do not add up, or something else shows that its lines may be out of date."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -40,7 +43,8 @@ class ExportedAmounts:
     """An order's amounts in minor units. None means that the export does not say.
 
     `tax` covers the lines, shipping and fees. `subtotal` is the price of the lines after all discounts.
-    `rounding_step` is the number of minor units to which the shop rounds.
+    `rounding_step` is the number of minor units to which the shop rounds. `tax_percent` is the sum of the tax rates.
+    `balance` is what the customer still owes, and `balance_field` is its name in the export.
     """
 
     currency: str
@@ -54,6 +58,9 @@ class ExportedAmounts:
     subtotal: int | None = None
     total: int | None = None
     rounding_step: int = 1
+    tax_percent: Decimal = Decimal(0)
+    balance: int = 0
+    balance_field: str = ""
 
 
 def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
@@ -74,7 +81,7 @@ def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
         for line in lines:
             line.amount += line.tax
     elif tax and not line_tax and goods > discount:
-        on_goods = tax * (goods - discount) // (goods - discount + max(shipping, 0))
+        on_goods = _included_tax_on_goods(amounts, tax, goods - discount, max(shipping, 0))
         for line, share in zip(lines, spread(on_goods, [line.amount for line in lines]), strict=True):
             line.tax = share
     fees, order_tax = [*amounts.fees, ("Rounding", total - expected)], added and added - line_tax
@@ -86,6 +93,36 @@ def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
         "discount": discount - sum([amount for _, amount in fees if amount < 0]),
         "fees": [{"name": name, "amount": amount} for name, amount in fees if amount > 0],
     }
+
+
+def check_balance(amounts: ExportedAmounts, total: int, warnings: list[str], *, is_unpaid: bool) -> None:
+    """Raise `TotalMismatch` if the balance shows an edit. An export may still list and count the removed items."""
+    balance, tolerance = amounts.balance, max(len(amounts.lines) + bool(amounts.shipping), _NEGLIGIBLE_BALANCE)
+    is_whole_total = abs(balance - total) <= tolerance
+    if abs(balance) <= tolerance or (is_unpaid and is_whole_total):
+        return
+    if is_whole_total:  # the payment is only authorized, or an app created the order as paid
+        warnings.append("the shop shows the whole total as outstanding; check that you receive the payment")
+        return
+    if is_unpaid and 0 < balance < total:
+        warnings.append("the balance is less than the total; unless the order is partly paid, check for removed items")
+        return
+    shown = format_money(Money(amount=abs(balance), currency=amounts.currency))
+    cause = f"is negative ({shown} overpaid)" if balance < 0 else f"is {shown}, which does not fit the payment status"
+    raise TotalMismatch(
+        f"{cause}, so items may have been removed in the shop; check for removed items, correct the order's lines "
+        "and amounts, and set the balance to 0",
+        field=amounts.balance_field,
+    )
+
+
+def _included_tax_on_goods(amounts: ExportedAmounts, tax: int, goods: int, shipping: int) -> int:
+    """Return the goods' part of the included tax. Unless the export shows otherwise, shipping has the same rate."""
+    if amounts.shipping_tax > 0:
+        return max(tax - amounts.shipping_tax, 0)
+    if abs(goods * amounts.tax_percent / (100 + amounts.tax_percent) - tax) <= len(amounts.lines):
+        return tax
+    return tax * goods // (goods + shipping)
 
 
 def _added_tax(amounts: ExportedAmounts, tax: int) -> tuple[int, ...]:

@@ -82,7 +82,8 @@ def from_shopify_csv(
     """Convert an order from Shopify's CSV export.
 
     The export has only the shop's currency. It lacks line IDs, weights and personalization text, and does not mark the
-    lines that an edit removed. An order with a free shipping method and no shipping address becomes a store pickup.
+    lines that an edit removed, so an order whose balance suggests an edit is rejected. An order with a free shipping
+    method and no shipping address becomes a store pickup.
 
     Args:
         rows: All rows of one order, as `csv.DictReader` returns them.

@@ -46,10 +46,17 @@ _PATTERNS = {
 }
 _NAME_PARTS = [f"{_SHIP}(?:{part})(?:shipping)?" for part in ("firstname|vorname", "lastname|surname|nachname")]
 _ESSENTIAL = {"order_id", "total", "sku", "quantity", "unit_price", "name", "street", "city", "postal_code", "country"}
+_LAST_RESORT = {"region", "county"}  # often a sales territory, or a part of the state
+_AMOUNT_NOT_RATE = {"discount", "tax"}
+_PER_ORDER = "must be an amount, not a rate; if it applies to one row, move it to [line]"
+_RATE = re.compile(r"0?[.,][0-9]+|.*%|0?")
 
 
-def draft_mapping(headers: Sequence[str]) -> str:
-    """Return TOML. A table with a status column is not importable until the user lists the statuses to ship."""
+def draft_mapping(headers: Sequence[str], rows: Sequence[Sequence[str]] = ()) -> str:
+    """Return TOML. A table with a status column is not importable until the user lists the statuses to ship.
+
+    `rows` are some data rows, which show whether a discount or tax column holds rates.
+    """
     unused = [header for header in headers if header]
     found = {
         section: {name: _take(unused, pattern) for name, pattern in patterns.items()}
@@ -58,12 +65,23 @@ def draft_mapping(headers: Sequence[str]) -> str:
     if all(parts := [_take(unused, pattern) for pattern in _NAME_PARTS]):
         found["ship_to"]["name"] = f"[{', '.join(parts)}]"
     del found["line"]["unit_price" if found["line"]["amount"] and not found["line"]["unit_price"] else "amount"]
+    rates = {
+        _quote(header)
+        for index, header in enumerate(headers)
+        if looks_like_rates([row[index] for row in rows if index < len(row)])
+    }
     lines = ["# A draft guessed from the headers. Check every entry. Orders are imported as already paid."]
     lines += [] if found["order"]["currency"] else ['# currency = "EUR"  # required']
     lines += ['# date_format = "%d/%m/%Y"', "# tax_included = true"]
     for section, fields in found.items():
         lines += ["", f"[{section}]"]
-        lines += [f"{name} = {column}" for name, column in fields.items() if column]
+        for name, column in fields.items():
+            if name in _AMOUNT_NOT_RATE and column in rates:
+                lines.append(f"# {name} = {column}  # not mapped, because its values look like rates, not amounts")
+            elif column:
+                rivals = [f"could also be {_quote(header)}" for header in _matches(unused, _PATTERNS[section][name])]
+                comment = "; ".join([*rivals, _PER_ORDER] if name in _AMOUNT_NOT_RATE else rivals)
+                lines.append(f"{name} = {column}  # {comment}" if comment else f"{name} = {column}")
         lines += [f'# {name} = ""' for name, column in fields.items() if not column and name in _ESSENTIAL]
     if statuses := list(iter(lambda: _take(unused, ".*(?:status|statut|shipped|cancell?ed).*|paid"), "")):
         lines += ["", '[require]  # the values of orders that should ship; "" is an empty cell']
@@ -71,12 +89,20 @@ def draft_mapping(headers: Sequence[str]) -> str:
     return "\n".join([*lines, "", *(f"# not mapped: {_quote(header)}" for header in unused)]).rstrip() + "\n"
 
 
+def looks_like_rates(cells: Sequence[str]) -> bool:
+    """Return whether the cells are all percentages or below 1, and not all zero."""
+    return all(map(_RATE.fullmatch, cells)) and any(re.search("[1-9]", cell) for cell in cells)
+
+
+def _matches(headers: Sequence[str], pattern: str) -> list[str]:
+    return [header for header in headers if re.fullmatch(pattern, re.sub(r"[\W_]", "", header).casefold())]
+
+
 def _take(headers: list[str], pattern: str) -> str:
     """Remove and quote the longest matching header, so that `Shipping City` takes precedence over `City`."""
-    matches = [header for header in headers if re.fullmatch(pattern, re.sub(r"[\W_]", "", header).casefold())]
-    if not matches:
+    if not (matches := _matches(headers, pattern)):
         return ""
-    headers.remove(best := max(matches, key=len))
+    headers.remove(best := max(matches, key=lambda header: (header.casefold() not in _LAST_RESORT, len(header))))
     return _quote(best)
 
 

@@ -9,11 +9,12 @@ from orderwright.application.files.xlsx_reader import SIGNATURES
 _JSON = re.compile(rb'\A\s*[\[{]\s*(?:["{\[\]]|\Z)|[{,]\s*"(?:order_id|line_items)"\s*:')
 _LINE_ITEMS = re.compile(rb'"line_items"\s*:\s*[\[{]')
 _EMPTY_RESPONSE = re.compile(rb'\s*\{\s*"orders"\s*:\s*\[\s*\]\s*\}\s*')
+_GRAPHQL = re.compile(rb'"id"\s*:\s*"gid:\\?/\\?/shopify|"displayFinancialStatus"\s*:')
 _JSON_KEYS = {"woocommerce": (b'"order_key"', b'"shipping_total"'), "shopify": (b'"financial_status"',)}
 
 
 def detect_format(path: Path, encoding: str | None) -> str:
-    """Return `table`, or the JSON format: `shopify`, `woocommerce` or, for anything else, `orderwright`."""
+    """Return `table`, or the JSON format: `shopify`, `shopify-graphql`, `woocommerce` or else `orderwright`."""
     start = read_start(path)
     if start.startswith(SIGNATURES):
         return "table"
@@ -27,6 +28,8 @@ def detect_format(path: Path, encoding: str | None) -> str:
     for shop, keys in _JSON_KEYS.items() if _LINE_ITEMS.search(start) else ():
         if any(key in start for key in keys):
             return shop
+    if _GRAPHQL.search(start) and b'"order_id"' not in start:
+        return "shopify-graphql"
     return "shopify" if _EMPTY_RESPONSE.fullmatch(start) else "orderwright"
 
 

@@ -39,7 +39,10 @@ class JsonObject:
         return parse_boolean(self.text(key) or "false", self._path + key) if self.has(key) else default
 
     def amount(self, key: str, currency: str) -> int:
-        return parse_spreadsheet_amount(self.text(key), currency, self._path + key, ".")
+        value = self.values.get(key)
+        is_number = isinstance(value, float | Decimal) and abs(float(value)) < 10**15  # its text may have an exponent
+        text = f"{value:.10f}" if is_number else self.text(key)
+        return parse_spreadsheet_amount(text, currency, self._path + key, ".")
 
     def quantity(self, key: str) -> int:
         return parse_quantity(self.text(key), self._path + key, ".")

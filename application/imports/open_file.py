@@ -15,6 +15,7 @@ from orderwright.application.imports.json_file import READERS, JsonFile
 from orderwright.application.imports.mapping import TableMapping, builtin_mapping
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.imports.order_file import NativeFile, OrderFile
+from orderwright.application.imports.shopify import GRAPHQL_NOT_SUPPORTED
 from orderwright.application.imports.spreadsheet_file import TableFile
 from orderwright.domain.errors import CommandRefused
 
@@ -42,18 +43,22 @@ def open_order_file(
 ) -> Iterator[OrderFile]:
     """Open a regular file. `shop` or `mapping` overrides the detection. Raises `CommandRefused` or `OSError`."""
     with closing(RecordGroups()) as groups:
+        file: OrderFile
         try:
             detected = detect_format(path, encoding)
             if mapping or shop == "amazon" or (detected == "table" and shop != "orderwright"):
                 is_xlsx = read_start(path).startswith(SIGNATURES)
                 text = XlsxLines(path, mapping.sheet if mapping else "") if is_xlsx else TextLines(path, encoding)
-                yield TableFile(text, mapping or _detect_mapping(text, shop), options, groups)
+                file = TableFile(text, mapping or _detect_mapping(text, shop), options, groups)
+            elif detected == "shopify-graphql" and shop != "orderwright":
+                raise CommandRefused(GRAPHQL_NOT_SUPPORTED, field=str(path))
             elif (shop or detected) in READERS:
-                yield JsonFile(path, shop or detected, encoding, options, groups)
+                file = JsonFile(path, shop or detected, encoding, options, groups)
             else:
-                yield NativeFile(path, encoding)
+                file = NativeFile(path, encoding)
         except (UnreadableTextError, EndlessLineError, UnicodeError) as error:
             raise CommandRefused(str(error), field=str(path)) from None
+        yield file
 
 
 def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
@@ -72,4 +77,4 @@ def _detect_mapping(text: TextLines, shop: str | None) -> TableMapping:
             return builtin_mapping(name)
     # The header is the first row with the most cells that contain letters.
     header = max(rows, key=lambda row: sum(any(map(str.isalpha, cell)) for cell in row), default=[])
-    raise UnknownTableError(draft_mapping(header[:1000]), text.notices)
+    raise UnknownTableError(draft_mapping(header[:1000], [row for row in rows if row != header]), text.notices)

@@ -15,8 +15,13 @@ from unicodedata import normalize
 
 from orderwright.application.amounts import SCIENTIFIC_NOTATION
 from orderwright.application.imports.addresses import billing_address, shipping_address
-from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, submission_amounts
-from orderwright.application.imports.value_parsers import parse_date
+from orderwright.application.imports.amount_inference import (
+    ExportedAmounts,
+    ExportedLine,
+    check_balance,
+    submission_amounts,
+)
+from orderwright.application.imports.value_parsers import assumes_day_first, parse_date
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.application.submission.schema import EMAIL_PATTERN, MAX_PARTS
 from orderwright.domain.errors import CommandRefused
@@ -24,11 +29,19 @@ from orderwright.domain.id_encoding import MAX_ID_LENGTH, validate_id
 from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.shop_changes import UNPAID_SUFFIX
 
+REMOVED_LINE_STATUSES = frozenset({"restocked", "not_eligible", "removed", "cancelled", "canceled", "refunded"})
+
 _EMAIL = re.compile(EMAIL_PATTERN)
 _PICKUP = re.compile(r"(local|store|curbside)[ _-]pick[ -]?up|pick[ -]?up in[ -]store|^pick[ -]?up$|^(selbst)?abholung")
 _CARRIER_PICKUP = re.compile(
     r"point|locker|parcel|paket|packstation|post ?(office|filiale)|\b(dhl|dpd|gls|ups|fedex)\b"
 )
+_LIKELY_PICKUP = re.compile(r"click ?(&|and|\+|'?n'?) ?collect|(collect|pick[ -]?up).*\bstore\b|store collect")
+_POSSIBLE_PICKUP = re.compile(
+    r"\bcollect|pick[ _-]?up|abhol|afha+l|ophalen|retrait|recog[ei]|ritiro|retirada|will call"
+)
+_POSSIBLE_EXPRESS = re.compile(r"priority|\brush|urgent|expr[eè]s|next \w+ day|(?<![-\w])([12]|one|two)[ -]?day\b")
+_DAMAGED = "contains U+FFFD, which replaces a character that was lost in a wrong encoding"
 _EXPRESS = re.compile(r"\bexpress|expedited|overnight|(next|same|second|2nd)[ -]?day")
 _TIP_NAMES = frozenset({"tip", "trinkgeld", "pourboire", "propina", "mancia", "fooi", "gorjeta"})
 
@@ -57,7 +70,8 @@ class ShopOrder:
     Shipping methods named express, expedited, overnight, same day, next day or second day become `express`. Local
     pickup becomes store pickup at the warehouse whose ID occurs in the method's name. Otherwise the default applies:
     the first warehouse, or any warehouse if a warehouse service receives the order. A method that names a carrier's
-    pickup point or parcel locker is shipped.
+    pickup point or parcel locker is shipped. A free method such as `Click & Collect` becomes store pickup with a
+    warning. Other names that only suggest pickup or express shipping become `standard` with a warning.
 
     Attributes:
         order_id: The order's ID in Orderwright, including any prefix.
@@ -68,7 +82,7 @@ class ShopOrder:
         order: The document to submit, or None if the order is skipped.
         skipped: Why the order must not be shipped, or None.
         changes: The changes to report with `FlagShopChange` if this skipped order was submitted earlier.
-        warnings: The optional values that were omitted or shortened.
+        warnings: The optional values that were omitted or changed, and the readings that were assumed.
     """
 
     order_id: str
@@ -105,6 +119,7 @@ class Details:
     email: str
     phone: str
     note: str
+    has_several_methods: bool = False
     gift_message: str = ""
     channel: str = ""
     language: str = ""
@@ -149,25 +164,23 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
         if options.include_fulfilled and SkipReason.FULFILLED in reasons:
             reasons -= {SkipReason.FULFILLED, SkipReason.PARTIALLY_FULFILLED, SkipReason.OTHER_STATUS}
         blocking = reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons
-        date, order, warnings = exported.ordered_at(), None, list[str]()
+        date, warnings = exported.ordered_at(), list[str]()
+        order: dict[str, Any] | None = None
         ordered_at = parse_date(date, options.zone, exported.date_format) if date else None
         if not blocking:
-            details = exported.details()
+            details, amounts = exported.details(), exported.amounts()
+            payer = exported.shop + (UNPAID_SUFFIX if reasons else "")
             order = {
                 "order_id": order_id,
                 "shop": exported.shop,
                 "channel": exported.shop,
                 "shop_order_id": shop_id,
                 "shop_order_number": number,
-                **_lines_and_amounts(exported.amounts(), exported.shop + (UNPAID_SUFFIX if reasons else ""), options),
-                **_optional_fields(details, options, warnings),
+                **_lines_and_amounts(amounts, payer, options, warnings),
             }
-            if ordered_at:
-                order["ordered_at"] = ordered_at.isoformat()
-            elif date:
-                warnings.append(
-                    "the order date is ambiguous or unreadable and was omitted; use ISO dates or set date_format"
-                )
+            check_balance(amounts, order["total"], warnings, is_unpaid=bool(reasons))
+            order |= _optional_fields(details, _service(details, order["shipping"], warnings), options, warnings)
+            order |= _date_field(date, ordered_at, exported.date_format, warnings)
     except CommandRefused as error:
         raise Refusal([FieldError(field=error.field or "order", reason=error.reason)], order_id=order_id) from error
     skipped = min(blocking, key=list(SkipReason).index) if blocking else None
@@ -180,7 +193,7 @@ def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
         order=order,
         skipped=skipped,
         changes=_shop_changes(skipped, blocking),
-        warnings=tuple(warnings),
+        warnings=tuple(dict.fromkeys(warnings)),
     )
 
 
@@ -195,27 +208,65 @@ def _shop_changes(skipped: SkipReason | None, reasons: set[SkipReason]) -> tuple
     return (ShopChange[skipped.name],) if skipped and skipped.name in ShopChange.__members__ else ()
 
 
-def _lines_and_amounts(amounts: ExportedAmounts, payer: str, options: ImportOptions) -> dict[str, Any]:
+def _date_field(text: str, at: datetime | None, date_format: str, warnings: list[str]) -> dict[str, str]:
+    if text and not at:
+        warnings.append("the order date is ambiguous or unreadable and was omitted; use ISO dates or set date_format")
+    elif assumes_day_first(text, date_format):
+        warnings.append("the order date is ambiguous and was read with the day first; set date_format")
+    return {"ordered_at": at.isoformat()} if at else {}
+
+
+def _lines_and_amounts(
+    amounts: ExportedAmounts, payer: str, options: ImportOptions, warnings: list[str]
+) -> dict[str, Any]:
     amounts.fees += [("Tip", line.amount) for line in amounts.lines if is_tip(line)]
     amounts.lines = [line for line in amounts.lines if (line.quantity or line.amount) and not is_tip(line)]
     order = submission_amounts(amounts)
     order["currency"] = amounts.currency
-    order["lines"] = [_line(line, index, options) for index, line in enumerate(amounts.lines)]
+    order["lines"] = [_line(line, index, options, warnings) for index, line in enumerate(amounts.lines)]
     if order["total"]:
         order["settled"] = [{"by": payer, "amount": order["total"]}]
     return {name: value for name, value in order.items() if value or name in {"lines", "shipping", "total"}}
 
 
-def _line(line: ExportedLine, index: int, options: ImportOptions) -> dict[str, Any]:
-    if not line.sku and not (line.name and (options.sku_from_name or line.digital)):
-        advice = "add SKUs in the shop, or pass --sku-from-name to use product names as SKUs"
-        raise CommandRefused(f"is missing; {advice}" if line.name else "is missing", field=f"lines[{index}].sku")
-    result = {"sku": line.sku or _sku_from_name(line.name), "quantity": line.quantity, "amount": line.amount}
-    line.name = _printable(line.name[:200])
+def _line(line: ExportedLine, index: int, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:
+    result = {
+        "sku": _sku(line, f"lines[{index}].sku", options, warnings),
+        "quantity": line.quantity,
+        "amount": line.amount,
+    }
+    if "\ufffd" in line.text:
+        raise CommandRefused(f"{_DAMAGED}; correct the personalization text", field=f"lines[{index}].text")
+    line.name = _printable(_repaired(line.name[:200], warnings)).strip()
     for name in ("name", "tax", "discount", "digital", "line_id", "text", "weight_g"):
         if value := getattr(line, name):
             result[name] = value
     return result
+
+
+def _sku(line: ExportedLine, field: str, options: ImportOptions, warnings: list[str]) -> str:
+    if not line.sku and not (line.name and (options.sku_from_name or line.digital)):
+        advice = "add SKUs in the shop, or pass --sku-from-name to use product names as SKUs"
+        raise CommandRefused(f"is missing; {advice}" if line.name else "is missing", field=field)
+    if "\ufffd" in (line.sku or line.name) and not line.digital:
+        raise CommandRefused(f"{_DAMAGED}, so it would name another product; correct it", field=field)
+    if len(line.sku) <= MAX_ID_LENGTH or len(normalize("NFC", line.sku[:1000])) <= MAX_ID_LENGTH:
+        return line.sku or _sku_from_name(line.name)
+    if not options.sku_from_name:
+        raise CommandRefused(
+            f"has {len(line.sku)} characters, but the limit is {MAX_ID_LENGTH}; shorten it in the shop, or pass "
+            "--sku-from-name to shorten it like a long product name",
+            field=field,
+        )
+    warnings.append(f"a long SKU was shortened to {(sku := _sku_from_name(line.sku))}")
+    return sku
+
+
+def _repaired(text: str, warnings: list[str]) -> str:
+    """Replace the placeholders for lost characters and for pasted images, which the order schema forbids."""
+    if "\ufffd" in text:
+        warnings.append(f"a product name, note or tag {_DAMAGED}; it was imported as a question mark")
+    return text.replace("\ufffd", "?").replace("\ufffc", "")
 
 
 def _printable(name: str) -> str:
@@ -231,21 +282,41 @@ def _sku_from_name(name: str) -> str:
     return sku if len(sku) <= MAX_ID_LENGTH else f"{sku[: MAX_ID_LENGTH - 9]}~{sha256(sku.encode()).hexdigest()[:8]}"
 
 
-def _optional_fields(details: Details, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:
-    method = details.shipping_method.lower()
-    pickup = details.pickup or (_PICKUP.search(method) and not (details.ship_to and _CARRIER_PICKUP.search(method)))
+def _service(details: Details, shipping_fee: int, warnings: list[str]) -> str:
+    """Return the shipping service, or an empty string for `standard`. Warn if the method could mean another one."""
+    method = details.shipping_method[:200].lower()
+    by_carrier = details.ship_to and _CARRIER_PICKUP.search(method)
+    service = "express" if _EXPRESS.search(method) else ""
+    if details.pickup or (_PICKUP.search(method) and not by_carrier):
+        service, is_doubtful = "pick-up", False
+    elif _LIKELY_PICKUP.search(method) or _PICKUP.search(method):
+        service, is_doubtful = service if by_carrier or shipping_fee else "pick-up", True
+    else:
+        is_doubtful = bool(_POSSIBLE_PICKUP.search(method) and not by_carrier)
+        is_doubtful |= bool(_POSSIBLE_EXPRESS.search(method) and not service)
+    if is_doubtful or details.has_several_methods:
+        doubt = "is one of several in the order" if details.has_several_methods else "is ambiguous"
+        warnings.append(
+            f"the shipping method {details.shipping_method[:60]!r} {doubt} and was read as {service or 'standard'}; "
+            "the names `Local pickup`, `Express` and `Standard` are unambiguous"
+        )
+    return service
+
+
+def _optional_fields(details: Details, service: str, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:
+    pickup, tags = service == "pick-up", _repaired(details.tags, warnings)
     fields = {
         "ship_to": billing_address(details.ship_to) if pickup else shipping_address(details.ship_to),
         "bill_to": details.bill_to != details.ship_to and billing_address(details.bill_to),
-        "service": "pick-up" if pickup else _EXPRESS.search(method) and "express",
-        "pickup_at": pickup and _pickup_store(method, options.stores, warnings),
+        "service": service,
+        "pickup_at": pickup and _pickup_store(details.shipping_method, options.stores, warnings),
         "email": _EMAIL.match(details.email) and details.email,
         "phone": not SCIENTIFIC_NOTATION.fullmatch(details.phone) and details.phone,
-        "note": details.note[:1000],
-        "gift_message": details.gift_message,
+        "note": _repaired(details.note[:1000], warnings),
+        "gift_message": _repaired(details.gift_message, warnings),
         "language": details.language,
         "channel": as_label(details.channel),
-        "tags": details.tags and [label for tag in details.tags.split(",") if (label := as_label(tag))][:MAX_PARTS],
+        "tags": tags and [label for tag in tags.split(",") if (label := as_label(tag))][:MAX_PARTS],
     }
     for name, warning in (
         ("email", "the email address is invalid and was omitted"),

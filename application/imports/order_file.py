@@ -2,6 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
+from itertools import chain
 from pathlib import Path
 
 import orjson
@@ -60,9 +61,12 @@ class NativeFile(OrderFile):
         self._encoding = encoding
 
     def records(self) -> Iterator[NumberedLine]:
+        return chain.from_iterable(self.batches(500))
+
+    def batches(self, size: int) -> Iterator[list[NumberedLine]]:
+        """Yield batches as a real submission reads them. Raises `EndlessLineError` or `UnreadableTextError`."""
         with self._path.open("rb") as file:
-            for batch in batches_of(file, SubmitSettings(encoding=self._encoding)):
-                yield from batch
+            yield from map(list, batches_of(file, SubmitSettings(batch=size, encoding=self._encoding)))
 
     def convert(self, record: bytes) -> ShopOrder:
         order = parse_order(record)

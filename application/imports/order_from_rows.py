@@ -2,6 +2,8 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from decimal import Decimal
 from typing import Any
 from unicodedata import normalize
 
@@ -9,7 +11,7 @@ from orderwright.application.amounts import parse_spreadsheet_amount
 from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.mapping import TableMapping
-from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason
+from orderwright.application.imports.order_conversion import REMOVED_LINE_STATUSES, Details, ExportedOrder, SkipReason
 from orderwright.application.imports.value_parsers import (
     check_id,
     parse_boolean,
@@ -29,7 +31,11 @@ _OTHER_STATUSES = {
     "*": SkipReason.OTHER_STATUS,
 }
 _EMPTY_IN_ALL_ROWS = "is empty in every row of this order; check that no rows are missing from the file"
-_MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags"})
+_MAY_DIFFER = frozenset({"ordered_at", "note", "gift_message", "channel", "tags", "tax_rate"})
+_NUMBER_FIELD = re.compile(
+    r"(shipping_|fee_)?(tax|discount)|(sub)?total|shipping|fee|refunded|outstanding|amount|unit_price|quantity"
+)
+_PERCENTAGE = re.compile(r"(?<![0-9.,])([0-9]{1,2}(?:[.,][0-9]{1,6})?) ?%")
 _WINDOWS_1252_COUNTRIES = re.compile(
     "A[DRTU]|B[EOR]|C[AHLOR]|D[EKO]|E[CS]|F[IOR]|G[BT]|I[EST]|L[IU]|M[CX]|N[LOZ]|P[AERTY]|SE|U[SY]|ZA"
 )
@@ -59,7 +65,26 @@ class Layout:
         same = [columns for field, columns in self.order.items() if field not in _MAY_DIFFER]
         same += [*self.ship_to.values(), *self.bill_to.values(), *self.fees.values()]
         self.order_columns = sorted({index for columns in same for index in columns})
+        numbers = [
+            columns for field, columns in (*self.order.items(), *self.line.items()) if _NUMBER_FIELD.fullmatch(field)
+        ]
+        self.number_columns = {index for columns in (*numbers, *self.fees.values()) for index in columns}
         self.statuses = _status_rules(mapping, indexes)
+
+    def conflicts(self, index: int, first: Cells, second: Cells) -> bool:
+        """Return whether both rows have a value in this column, and the values differ in more than their spelling."""
+        if not (first[index] and second[index]) or first[index] == second[index]:
+            return False
+        currencies = [row[i] for row in (first, second) for i in self.order.get("currency", ()) if row[i]]
+        currency = currencies[0] if currencies else self.mapping.currency
+        return self.value(index, first[index], currency) != self.value(index, second[index], currency)
+
+    def value(self, index: int, cell: str, currency: str) -> int | str:
+        """Return a cell's value for comparisons, in which `54.8` equals `54,80 €`."""
+        if index in self.number_columns:
+            with suppress(CommandRefused):
+                return parse_spreadsheet_amount(cell, parse_currency(currency), "", self.mapping.decimal)
+        return normalize("NFC", cell)
 
 
 class TableOrder(ExportedOrder):
@@ -76,7 +101,7 @@ class TableOrder(ExportedOrder):
         for row in rows[1:]:
             for index in layout.order_columns:
                 if row[index] and row[index] != merged[index]:
-                    if merged[index] and normalize("NFC", row[index]) != normalize("NFC", merged[index]):
+                    if layout.conflicts(index, merged, row):
                         self._conflict = index
                     merged[index] = row[index]
         self._fields = _texts(merged, layout.order)
@@ -144,11 +169,6 @@ class TableOrder(ExportedOrder):
         self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
         if self._fields.get("total") == "":
             raise CommandRefused(_EMPTY_IN_ALL_ROWS, field=mapping.order["total"][0])
-        if self._sum(order, column("outstanding")) < 0:
-            raise TotalMismatch(
-                "is negative, so items may have been removed in the shop; check the rows and set it to 0",
-                field=mapping.order["outstanding"][0],
-            )
         rows = self._distinct_rows()
         amounts = ExportedAmounts(
             currency=self._currency,
@@ -160,12 +180,20 @@ class TableOrder(ExportedOrder):
             discount=abs(self._sum(order, column("discount"))),
             subtotal=self._sum(order, column("subtotal")) if self._fields.get("subtotal") else None,
             total=self._sum(order, column("total")) if column("total") else None,
+            tax_percent=self._tax_percent(),
+            balance=self._sum(order, column("outstanding")),
+            balance_field=mapping.order.get("outstanding", [""])[0],
         )
         if layout.has_row_charges:
             self._add_row_charges(amounts, rows)
         itemized_tax = amounts.tax + amounts.shipping_tax + sum([line.tax for line in amounts.lines])
         amounts.tax = self._sum(order, column("tax")) or itemized_tax
         return amounts
+
+    def _tax_percent(self) -> Decimal:
+        """Add up the rates in tax names such as `VAT 15%`."""
+        matches = map(_PERCENTAGE.search, set(self._values("tax_rate")))
+        return sum((Decimal(match[1].replace(",", ".")) for match in matches if match), Decimal(0))
 
     def _add_row_charges(self, amounts: ExportedAmounts, rows: Sequence[Cells]) -> None:
         column, fees = self._layout.line.get, 0
@@ -193,8 +221,8 @@ class TableOrder(ExportedOrder):
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):
-            return list(dict.fromkeys(map(tuple, rows)))
-        if not has_total and len(set(map(tuple, rows))) < len(rows):
+            return self._without_repeats(rows)
+        if not has_total and len(self._without_repeats(rows)) < len(rows):
             raise CommandRefused(
                 "the order has identical rows. If the rows are accidental duplicates, remove the extra rows. If "
                 "the rows are separate items, merge them into one row. Alternatively, map a column to "
@@ -202,6 +230,10 @@ class TableOrder(ExportedOrder):
                 "duplicates"
             )
         return rows
+
+    def _without_repeats(self, rows: Sequence[Cells]) -> list[Cells]:
+        value, currency = self._layout.value, self._currency
+        return list({tuple([value(i, cell, currency) for i, cell in enumerate(row)]): row for row in rows}.values())
 
     def _lines(self, rows: Sequence[Cells]) -> list[ExportedLine]:
         lines: dict[str | int, ExportedLine] = {}
@@ -230,6 +262,13 @@ class TableOrder(ExportedOrder):
             raise CommandRefused(
                 "is empty; enter the price, or write 0 for a free item",
                 field=(names.get("amount") or names["unit_price"])[0],
+            )
+        status = cells.get("fulfillment_status", "").lower()
+        if quantity and status in REMOVED_LINE_STATUSES and not _is_digital(cells):
+            raise TotalMismatch(
+                f"is {status} for an item, so it may have been removed in the shop; check for removed items, and "
+                "correct the order's lines and amounts",
+                field=names["fulfillment_status"][0],
             )
         return ExportedLine(
             sku=check_id(cells.get("sku", ""), "sku"),

@@ -4,6 +4,8 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Any
 
+from orderwright.application.files.json_stream_splitter import EndlessLineError
+from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.application.imports.converted_batch import ConvertedBatch
 from orderwright.application.imports.order_file import OrderFile
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
@@ -25,14 +27,17 @@ def preview(file: OrderFile, *, keep: int, rejects: Writer | None = None) -> Pre
     """Read the whole file and keep the first `keep` valid orders."""
     tally, totals = Tally(), Counter[str]()
     orders: list[dict[str, Any]] = []
-    for records in file.batches(500):
-        batch = ConvertedBatch(file, records, rejects)
-        for record, skipped in batch.skipped:
-            batch.warn_if_unshipped_items(record, skipped)
-        for _, converted, submission in batch.valid:
-            totals[submission.currency] += submission.total
-            if converted.order and len(orders) < keep:
-                orders.append(converted.order)
-        batch.tally.accepted = len(batch.valid)
-        tally.add(batch.tally.report())
+    try:
+        for records in file.batches(500):
+            batch = ConvertedBatch(file, records, rejects)
+            for record, skipped in batch.skipped:
+                batch.warn_if_unshipped_items(record, skipped)
+            for _, converted, submission in batch.valid:
+                totals[submission.currency] += submission.total
+                if converted.order and len(orders) < keep:
+                    orders.append(converted.order)
+            batch.tally.accepted = len(batch.valid)
+            tally.add(batch.tally.report())
+    except (EndlessLineError, UnreadableTextError) as error:
+        tally.stopped = str(error)
     return Preview(tally.report(), orders, dict(sorted(totals.items())))

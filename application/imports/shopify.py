@@ -2,11 +2,19 @@
 
 from functools import cached_property
 
-from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine
+from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.json_object import JsonObject
-from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason, is_tip
+from orderwright.application.imports.order_conversion import (
+    REMOVED_LINE_STATUSES,
+    Details,
+    ExportedOrder,
+    SkipReason,
+    is_tip,
+)
 from orderwright.application.imports.value_parsers import parse_currency
 from orderwright.domain.errors import CommandRefused
+
+GRAPHQL_NOT_SUPPORTED = "Shopify's GraphQL format is not supported; use the CSV export or JSON from the REST API"
 
 _FINANCIAL_STATUSES = {
     "paid": None,
@@ -25,6 +33,7 @@ _FULFILLMENT_STATUSES = {
     "fulfilled": SkipReason.FULFILLED,
     "restocked": SkipReason.CANCELLED,
 }
+_DONE = {"fulfilled", "partial"}
 
 
 class ShopifyOrder(ExportedOrder):
@@ -36,6 +45,8 @@ class ShopifyOrder(ExportedOrder):
         self._order = order
 
     def number(self) -> str:
+        if not self._order.has("line_items") and (self._order.has("lineItems") or "gid://" in self.internal_id()):
+            raise CommandRefused(GRAPHQL_NOT_SUPPORTED)
         self._order.require("name")
         return self._order.text("name")
 
@@ -55,9 +66,7 @@ class ShopifyOrder(ExportedOrder):
             SkipReason.CANCELLED if order.text("cancelled_at") else None,
             SkipReason.OTHER_STATUS if order.text("closed_at") else None,
         }
-        done = [
-            item for item in order.children("line_items") if item.text("fulfillment_status") in {"fulfilled", "partial"}
-        ]
+        done = [item for item in order.children("line_items") if _status(item) in _DONE]
         if any(item.flag("requires_shipping", default=True) for item in done):
             reasons.add(SkipReason.PARTIALLY_FULFILLED)
         elif done:  # Shopify fulfills gift cards at once
@@ -68,6 +77,8 @@ class ShopifyOrder(ExportedOrder):
         order, items = self._order, self._order.children("line_items")
         order.require("total_price", "line_items")
         lines = [self._line(item) for item in items]
+        for index, (item, line) in enumerate(zip(items, lines, strict=True)):
+            _check_fulfillable(item, line, f"line_items[{index}]")
         shipping = [line for line in order.children("shipping_lines") if not line.flag("is_removed")]
         current = "current_" if order.has("current_total_price") else ""
         allocated = any(part.array("discount_allocations") for part in items + order.children("shipping_lines"))
@@ -85,6 +96,8 @@ class ShopifyOrder(ExportedOrder):
             tax_included=order.flag("taxes_included") if order.has("taxes_included") else None,
             discount=0 if allocated else self._money(order, f"{current}total_discounts"),
             total=self._money(order, f"{current}total_price"),
+            balance=self._unexplained_balance(items, lines, f"{current}total_price"),
+            balance_field="total_outstanding",
         )
 
     def details(self) -> Details:
@@ -94,6 +107,7 @@ class ShopifyOrder(ExportedOrder):
             ship_to=_address(ship_to),
             bill_to=_address(order.child("billing_address")),
             shipping_method=methods[0].text("title") if methods else "",
+            has_several_methods=len({method.text("title") for method in methods}) > 1,
             # Local pickup is a free shipping line named after the store, without a shipping address.
             pickup=bool(methods) and not ship_to.values and not self._money(methods[0], "price"),
             email=order.text("email", "contact_email"),
@@ -107,6 +121,17 @@ class ShopifyOrder(ExportedOrder):
     def _currency(self) -> str:
         paid = self._order.child("total_price_set").child("presentment_money")
         return parse_currency(paid.text("currency_code") or self._order.text("currency"))
+
+    def _unexplained_balance(self, items: list[JsonObject], lines: list[ExportedLine], total_key: str) -> int:
+        """Return the outstanding balance, or 0 if the lines already reflect the edit that caused it."""
+        balance = self._order.amount("total_outstanding", self._currency)
+        if any(line.quantity < item.quantity("quantity") for item, line in zip(items, lines, strict=True)):
+            return 0
+        if balance < 0 and all(item.has("current_quantity") for item in items):
+            return 0
+        # The balance may be in the shop's currency.
+        is_whole_total = balance and balance == self._order.amount(total_key, self._currency)
+        return self._money(self._order, total_key) if is_whole_total else balance
 
     def _line(self, item: JsonObject) -> ExportedLine:
         item.require("price")
@@ -162,6 +187,27 @@ class ShopifyOrder(ExportedOrder):
                 field=key,
             )
         return amount
+
+
+def _status(item: JsonObject) -> str:
+    return item.text("fulfillment_status").lower()
+
+
+def _check_fulfillable(item: JsonObject, line: ExportedLine, path: str) -> None:
+    """Raise `TotalMismatch` if Shopify does not expect all of the line's units to ship."""
+    if line.digital or not line.quantity or _status(item) in _DONE:
+        return
+    if _status(item) in REMOVED_LINE_STATUSES:
+        key, value = "fulfillment_status", _status(item)
+    elif item.has("fulfillable_quantity") and item.quantity("fulfillable_quantity") < line.quantity:
+        key, value = "fulfillable_quantity", f"{item.quantity('fulfillable_quantity')} of {line.quantity}"
+    else:
+        return
+    raise TotalMismatch(
+        f"is {value}, so units may have been removed, put on hold or sent to another fulfillment service; check the "
+        "order in the shop, and export it again",
+        field=f"{path}.{key}",
+    )
 
 
 def _address(address: JsonObject) -> dict[str, str]:

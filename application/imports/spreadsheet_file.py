@@ -12,6 +12,7 @@ from orderwright.application.files.csv_reader import Table
 from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.files.text_files import TextLines
 from orderwright.application.files.xlsx_reader import XlsxLines
+from orderwright.application.imports.draft_mapping import looks_like_rates
 from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert
@@ -21,6 +22,9 @@ from orderwright.application.intake.submit_report import RejectedLine
 
 REASON_COLUMN = "Rejection reason"
 
+Rows = Iterator[tuple[int, list[str]]]
+
+_MAX_SAMPLES = 1_000
 _TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?|", re.IGNORECASE)
 _NUMBER = re.compile(r"[-+][0-9.,]+")
 _ESCAPE_MARKERS = (b"'", b"=", b"N/A", b"NULL", b"NaN", b"\\")
@@ -33,13 +37,14 @@ class TableFile(OrderFile):
     """
 
     def __init__(self, text: TextLines, mapping: TableMapping, options: ImportOptions, groups: RecordGroups) -> None:
-        if isinstance(text, XlsxLines) and mapping.decimal == ",":  # numeric cells are read with a decimal point
-            mapping = mapping.model_copy(update={"decimal": ""})
         self.description = f"{mapping.shop} orders ({'XLSX' if isinstance(text, XlsxLines) else 'CSV'})"
         self._text, self._options, self._groups = text, options, groups
         table = Table(text.path, mapping.columns())
-        with table.open(text, literal_quotes=mapping.literal_quotes, check_end=True) as (self._header, rows):
+        with table.open(text, literal_quotes=mapping.literal_quotes) as (self._header, cells):
             self._layout = Layout(mapping, self._header.indexes)
+            rows = self._with_unambiguous_numbers(cells, text) if isinstance(text, XlsxLines) else cells
+            if "total" not in mapping.order:
+                rows = self._warn_of_discount_rates(rows, table)
             groups.load(self._keyed(rows, table))
         self.warnings = tuple(table.warnings)
         if not mapping.require and set(mapping.skip.get(SkipReason.FULFILLED, ())) <= set(mapping.optional):
@@ -68,7 +73,31 @@ class TableFile(OrderFile):
             return self._csv([[""] * len(self._header.names)], f"line {rejection.line}: {rejection.reason}")
         return self._csv(orjson.loads(record), rejection.reason)
 
-    def _keyed(self, rows: Iterator[tuple[int, list[str]]], table: Table) -> Iterator[tuple[str, int, bytes]]:
+    def _with_unambiguous_numbers(self, rows: Rows, sheet: XlsxLines) -> Rows:
+        """Write numeric cells with the mapping's decimal separator, and so that 1.234 cannot be read as 1234."""
+        for line, cells in rows:
+            for index in self._layout.number_columns.intersection(sheet.fractions):
+                number = re.sub(r"\.[0-9]{3}$", r"\g<0>0", cells[index])
+                cells[index] = number.replace(".", self._layout.mapping.decimal or ".")
+            yield line, cells
+
+    def _warn_of_discount_rates(self, rows: Rows, table: Table) -> Rows:
+        """Yield the rows, then warn of a discount column that may hold rates. A total would reveal this mistake."""
+        columns = [*self._layout.order.get("discount", ()), *self._layout.line.get("discount", ())]
+        samples: dict[int, set[str]] = {index: set() for index in columns}
+        for line, cells in rows:
+            for index, values in samples.items():
+                if len(values) < _MAX_SAMPLES:
+                    values.add(cells[index])
+            yield line, cells
+        for index, values in samples.items():
+            if looks_like_rates(list(values)):
+                table.warn(
+                    f"the values of {self._layout.names[index]} look like rates, but were read as amounts; if they "
+                    "are rates, map a column with the discount's amount instead"
+                )
+
+    def _keyed(self, rows: Rows, table: Table) -> Iterator[tuple[str, int, bytes]]:
         """Yield each row with its order ID.
 
         A row without an ID belongs to the order above it, unless an order-level value such as the address differs.
@@ -80,7 +109,7 @@ class TableFile(OrderFile):
             if (_TOTAL.fullmatch(order_id) or " " in order_id) and _is_summary(cells, order_id, products):
                 table.warn(f"line {line} has no product and was skipped as a total or footnote")
                 continue
-            if order_id or any(cells[i] and above[i] not in {"", cells[i]} for i in self._layout.order_columns):
+            if order_id or any(self._layout.conflicts(i, above, cells) for i in self._layout.order_columns):
                 key, above = unescape(order_id) or f"\n{line}", cells
             yield key, line, orjson.dumps(cells)
 

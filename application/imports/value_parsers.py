@@ -13,8 +13,9 @@ from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
 _FORMATTED_ID = re.compile(r"[0-9]{1,3}(,[0-9]{3})+(\.0+)?|[0-9]{3,}[.,]00?")
-_DATE_FORMATS = ("%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d/%m/%y", "%m/%d/%y", "%d.%m.%y", "%Y/%m/%d", "%d-%m-%Y")
-_DATE_FORMATS_WITH_NAMES = ("%d-%b-%Y", "%d-%b-%y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y")
+_DAY_AND_MONTH = re.compile(r"(%[dm])\W?(%[dm])\W?%[Yy]")
+_AMBIGUOUS_WITH_DOTS = re.compile(r"0?([1-9]|1[0-2])\.(?!0?\1\.)0?(?:[1-9]|1[0-2])\.")
+_UNAMBIGUOUS_FORMATS = ("%Y/%m/%d", "%d-%b-%Y", "%d-%b-%y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y")
 _DATE_AND_TIME = re.compile(r"(.{6,20}?)(?:,? ([0-9]{1,2})(:[0-9:]{2,5}) ?([AP]M)? ?([+-][0-9:]{4,5})?)?")
 _BOOLEANS = dict.fromkeys(("true", "yes", "y", "1", "wahr", "vrai", "verdadero", "vero", "waar", "ja"), True)
 _BOOLEANS |= dict.fromkeys(("false", "no", "n", "0", "falsch", "faux", "falso", "onwaar", "nein"), False)
@@ -60,13 +61,19 @@ def check_id(text: str, field: str) -> str:
 
 def parse_date(text: str, zone: tzinfo, date_format: str = "") -> datetime | None:
     """Return the time with its time zone, or None if the text is unreadable or ambiguous, such as `01/02/2026`."""
+    at = _strptime(text, date_format) if date_format.startswith(("%Y-%d", "%Y%d")) else None  # resembles ISO 8601
     try:
-        at: datetime | None = datetime.fromisoformat(text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-"))
+        at = at or datetime.fromisoformat(text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-"))
     except ValueError:
         at = _strptime(text, date_format) or _local_time(text, date_format)
     if at is None or not 1972 < at.year < 2099:
         return None
     return at if at.tzinfo else at.replace(tzinfo=zone)
+
+
+def assumes_day_first(text: str, date_format: str) -> bool:
+    """Return whether `parse_date` reads a date such as `05.07.2026` as 5 July only by convention."""
+    return bool(_AMBIGUOUS_WITH_DOTS.match(text)) and not _DAY_AND_MONTH.search(date_format)
 
 
 def _local_time(text: str, date_format: str) -> datetime | None:
@@ -88,7 +95,13 @@ def _local_day(text: str, date_format: str) -> datetime | None:
     swapped = re.sub("%[dm]", lambda match: "%m" if match[0] == "%d" else "%d", date_format)
     if _strptime(text, swapped):  # the file contradicts date_format, so the user must get a warning
         return None
-    days = {_strptime(text, candidate) for candidate in (*_DATE_FORMATS, *_DATE_FORMATS_WITH_NAMES)} - {None}
+    if stated := _DAY_AND_MONTH.search(date_format):
+        orders = [f"{stated[1]}/{stated[2]}"]
+    else:
+        orders = ["%d/%m"] if "." in text else ["%d/%m", "%m/%d"]
+    years = ["%Y"] if "-" in text else ["%Y", "%y"]  # 26-03-04 may start with the year
+    days = {_strptime(re.sub("[-.]", "/", text), f"{order}/{year}") for order in orders for year in years}
+    days = (days | {_strptime(text, candidate) for candidate in _UNAMBIGUOUS_FORMATS}) - {None}
     return days.pop() if len(days) == 1 else None
 
 

@@ -24,6 +24,11 @@ _STATUSES = {
     "trash": {SkipReason.CANCELLED},
     "refunded": {SkipReason.REFUNDED},
 }
+_META_DATA = {
+    "_wcpay_mode": {"test": SkipReason.TEST},
+    # WooCommerce's order fulfillments, which are recorded separately from the order's status.
+    "_fulfillment_status": {"fulfilled": SkipReason.FULFILLED, "partially_fulfilled": SkipReason.PARTIALLY_FULFILLED},
+}
 _PICKUP_METHODS = ("local_pickup", "legacy_local_pickup", "pickup_location")
 _HTML_TAG = re.compile(r"</?(span|a|p|b|strong|em|br)\b[^<>]*>")
 
@@ -56,8 +61,9 @@ class WooCommerceOrder(ExportedOrder):
             reasons.add(SkipReason.PARTIALLY_REFUNDED)
         if order.text("payment_method") == "cod":
             reasons.add(SkipReason.UNPAID)
-        if any(e.text("key") == "_wcpay_mode" and e.text("value") == "test" for e in order.children("meta_data")):
-            reasons.add(SkipReason.TEST)
+        for entry in order.children("meta_data"):
+            if (values := _META_DATA.get(entry.text("key"))) and (reason := values.get(entry.text("value"))):
+                reasons.add(reason)
         return reasons
 
     def amounts(self) -> ExportedAmounts:
@@ -98,11 +104,13 @@ class WooCommerceOrder(ExportedOrder):
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")
+        shipped = [method for method in methods if not method.text("method_id").startswith(_PICKUP_METHODS)]
         return Details(
             ship_to=_address(shipping if shipping.text("address_1", "address_2", "city") else billing),
             bill_to=_address(billing),
-            shipping_method=methods[0].text("method_title") if methods else "",
-            pickup=bool(methods) and all(method.text("method_id").startswith(_PICKUP_METHODS) for method in methods),
+            shipping_method=(shipped or methods)[0].text("method_title") if methods else "",
+            has_several_methods=len({method.text("method_title") for method in methods}) > 1,
+            pickup=bool(methods) and not shipped,
             email=billing.text("email"),
             phone=shipping.text("phone") or billing.text("phone"),
             note=_plain(order.text("customer_note")),

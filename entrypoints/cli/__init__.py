@@ -16,6 +16,7 @@ def main() -> None:
     _reopen_closed_streams()
     if sys.argv[1:2] == ["health"] and sys.argv[2:3] in (["live"], ["ready"]) and not {"-h", "--help"} & {*sys.argv}:
         sys.exit(_health())  # probes run every few seconds, so skip all other imports
+    _escape_unencodable_output()
     _enable_failpoints()
     signal.signal(signal.SIGTERM, _terminate)
     try:
@@ -30,6 +31,22 @@ def _health() -> int:
     from orderwright.application.diagnostics.heartbeat_probes import main as check_health
 
     return check_health(sys.argv[2:])
+
+
+def _escape_unencodable_output() -> None:
+    """Escape the characters that the locale's encoding lacks, in the form that is also valid in JSON."""
+    import codecs
+    import io
+    import json
+
+    def escape(error: UnicodeError) -> tuple[str, int]:
+        if not isinstance(error, UnicodeEncodeError):
+            raise error
+        return json.dumps(error.object[error.start : error.end])[1:-1], error.end
+
+    if isinstance(sys.stdout, io.TextIOWrapper) and codecs.lookup(sys.stdout.encoding).name != "utf-8":
+        codecs.register_error("json_escape", escape)
+        sys.stdout.reconfigure(errors="json_escape")
 
 
 def _enable_failpoints() -> None:

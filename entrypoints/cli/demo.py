@@ -117,7 +117,7 @@ def _read_orders(cli: Cli, path: Path, options: OrderFileOptions) -> list[dict[s
     print_problems(cli, report, None)
     skipped = "".join(f", {count} skipped as {reason.replace('_', ' ')}" for reason, count in report.skipped.items())
     cli.echo(f"using {len(result.first_orders)} of {report.read} orders: {report.refused} rejected{skipped}")
-    if not result.first_orders:
+    if report.stopped or not result.first_orders:
         raise typer.Exit(FAILED)
     return result.first_orders
 

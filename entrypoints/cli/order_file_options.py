@@ -46,8 +46,8 @@ SkuFromName = Annotated[
     bool,
     typer.Option(
         "--sku-from-name",
-        help="use the product name as the SKU if an order line has no SKU; names over 64 characters are shortened and "
-        "end in a hash",
+        help="use the product name as the SKU if an order line has no SKU; names and SKUs over 64 characters are "
+        "shortened and end in a hash",
     ),
 ]
 IncludeUnpaid = Annotated[

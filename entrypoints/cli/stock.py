@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.files.csv_reader import normalize_header
 from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -91,7 +92,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     row = _row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery)
     with cli.runtime() as runtime:
-        _warn_of_unknown_warehouses(cli, runtime, [row.warehouse])
+        _check_warehouses(cli, runtime, [row])
         result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), dry_run=dry_run)
         window_s = runtime.settings.consolidation_window_s
     if dry_run or not result.applied:
@@ -121,7 +122,7 @@ def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
         )
     earlier = len(items)
     with cli.runtime() as runtime:
-        _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
+        _check_warehouses(cli, runtime, rows)
         for part in parts:
             result = runtime.handler(dry_run=dry_run).execute(part, actor=current_actor(), dry_run=dry_run)
             earlier -= len(result.effect.stock)
@@ -183,13 +184,13 @@ def adjust(  # noqa: PLR0913 - one parameter per option
 
         if file is None:
             row = _row(warehouse, sku, quantity)
-            _warn_of_unknown_warehouses(cli, runtime, [row.warehouse])
+            _check_warehouses(cli, runtime, [row])
             return report(cli, f"{sku} at {warehouse}", adjust_row(row), dry_run=dry_run)
         _reject_arguments(warehouse, sku, quantity)
         rows = _merge_rows(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
-        _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
+        _check_warehouses(cli, runtime, rows)
         return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
 
 
@@ -223,9 +224,20 @@ def _merge_rows(rows: Iterable[StockRow]) -> list[StockRow]:
     return list(merged.values())
 
 
-def _warn_of_unknown_warehouses(cli: Cli, runtime: "Runtime", warehouses: Iterable[str]) -> None:
+def _check_warehouses(cli: Cli, runtime: "Runtime", rows: list[StockRow]) -> None:
+    """Warn of unknown warehouses. Under a misspelled ID, stock can be removed but not added."""
     configured = [warehouse.id for warehouse in runtime.settings.warehouses]
-    for warehouse in dict.fromkeys(warehouses):
+    spellings = {normalize_header(warehouse): warehouse for warehouse in configured}
+    for row in rows:
+        if (
+            row.units > 0
+            and row.warehouse not in configured
+            and (meant := spellings.get(normalize_header(row.warehouse)))
+        ):
+            raise CommandRefused(
+                f"warehouse {row.warehouse} is not in the settings; did you mean {meant}?", field=row.location or None
+            )
+    for warehouse in dict.fromkeys(row.warehouse for row in rows):
         if warehouse not in configured:
             cli.echo(
                 f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship yet; add "

@@ -3,6 +3,7 @@
 import csv
 import os
 import tracemalloc
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -86,7 +87,7 @@ def test_ambiguous_file_is_rejected_before_its_first_row(save, text, error):
     [
         "\nN,A,1,\nN,B,2,",
         ",bin\nN,A,1,200\nN,B,2,300",
-        ",location\nN,A,1,shelf\nN,B,2",
+        ",location\nN,A,1,shelf\nN,B,2\n",
         f"\nN,A,1\n\ufeff{HEADER}\nN,B\u200b,2",
         '\nN,="A",1\nN,B,2\n,,3\nPrinted on 3 May',
     ],
@@ -144,3 +145,17 @@ def test_file_is_not_held_in_memory(save):
         assert tracemalloc.get_traced_memory()[1] < path.stat().st_size / 2
     finally:
         tracemalloc.stop()
+
+
+@given(end=st.integers(0, 60))
+def test_a_file_that_is_cut_off_inside_a_row_is_rejected_or_gets_a_warning(tmp_path_factory, end):
+    path = tmp_path_factory.getbasetemp() / "cut.csv"
+    path.write_text(text := "order_id,line,quantity\nA-1001,1,12\nA-1002,2,10\n"[:end])
+    with suppress(CommandRefused):
+        _, warnings = read_cancellations(path)
+        assert text.endswith("\n") or "cut off" in warnings[0]
+
+
+def test_a_cancellation_that_is_cut_off_does_not_cancel_the_whole_order(save):
+    with pytest.raises(CommandRefused, match="line 2: the file appears to be cut off"):
+        read_cancellations(save("order_id,line,quantity\nA-1"))

@@ -20,6 +20,19 @@ def test_a_file_that_does_not_exist_is_a_usage_error(program: Program) -> None:
     assert "nowhere.jsonl cannot be read" in result.err
 
 
+def test_characters_that_the_locale_lacks_are_escaped(program: Program, tmp_path: Path) -> None:
+    (tmp_path / "o.jsonl").write_text(json.dumps(json.loads(order_line(1)) | {"order_id": "Zo\u00eb"}))
+    ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    run = subprocess.run(
+        [*COMMAND, "submit", tmp_path / "o.jsonl", "--dry-run"],
+        env={**program.environment, **ascii_locale},
+        capture_output=True,
+        timeout=60,
+        check=True,
+    )
+    assert run.stdout.startswith(b"Zo\\u00eb")
+
+
 def test_directory_is_a_usage_error(program: Program, tmp_path: Path) -> None:
     assert program.call("submit", tmp_path).code == 2
 

@@ -231,6 +231,8 @@ def test_mistyped_arguments_are_reported(cli):
         ("stock receive MAIN cup 2.000 --delivery d", 2, "thousands"),
         ("stock adjust MAIN cup -2.000 --reason lost", 2, "thousands"),
         ("stock adjust MAINE cup 2 --reason found", 0, "MAINE is not in the settings"),
+        ("stock receive Main cup 2 --delivery d", 3, "did you mean MAIN?"),
+        ("stock adjust main cup 2 --reason found", 3, "did you mean MAIN?"),
     ):
         result = cli(line)
         assert (result.exit_code, message in result.stderr) == (code, True), result.stderr

@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from hypothesis import strategies as st
 
 from orderwright.application.files import json_stream_splitter
 from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files.text_files import UnreadableTextError
 
 ORDERS = [
     {"order_id": "A", "note": 'brackets: ]}{[ and a quote " and \\', "lines": [{"sku": "x"}, {"sku": "y"}]},
@@ -77,7 +79,10 @@ def test_only_the_oversized_order_is_skipped(layout: str) -> None:
 @given(st.lists(st.sampled_from([*map(bytes, zip(b'{}[]",\\\n\r a:')), b'{"order_id":1}', b"  {"])), st.integers(1, 9))
 def test_arbitrary_input_terminates_without_losing_content(parts: list[bytes], size: int) -> None:
     data = b"".join(parts)
-    documents = split(chunks(data, size), limit=10_000)
+    documents: list[NumberedLine] = []
+    with suppress(UnreadableTextError):  # an unclosed array is reported after the last document
+        for batch in read_documents(chunks(data, size), limit=10_000):
+            documents += batch
     assert sum(len(document.raw or b"") for document in documents) >= len(data) - sum(
         data.count(byte) for byte in b"[], \r\n"
     )
@@ -90,3 +95,10 @@ def test_line_length_limit_applies_per_array_element(monkeypatch: pytest.MonkeyP
     assert len(split(chunks(data, 64), limit=100)) == 1_000
     with pytest.raises(EndlessLineError, match="line 2 does not end"):
         split(chunks(data + b"\n" + b'{"note": "' + b"x" * 9_000, 64), limit=100)
+
+
+@given(st.sampled_from([name for name in LAYOUTS if "array" in name]), st.data(), st.integers(1, 500))
+def test_an_array_that_is_cut_off_anywhere_is_an_error(layout: str, data: st.DataObject, size: int) -> None:
+    whole = LAYOUTS[layout](ORDERS).encode().rstrip()
+    with pytest.raises(UnreadableTextError, match="cut off"):
+        split(chunks(whole[: data.draw(st.integers(1, len(whole) - 1))], size))

@@ -46,6 +46,11 @@ ODD_VALUES = [
     "\x00",
     "1,5",
     "²",
+    "\ufffd",
+    "VAT 99,9%",
+    "restocked",
+    "05-07-2026",
+    "Click & Collect",
     "\ud800",
     "0001-01-01",
     "&#" + "9" * 5000,
@@ -249,7 +254,7 @@ def test_fuzzed_files_are_read_or_rejected(path, name):
 @pytest.mark.parametrize(
     ("convert", "order", "values"),
     [
-        (from_shopify, shopify_order(), [*ODD_VALUES, None, [1], {"a": []}, True, 1e300]),
+        (from_shopify, shopify_order(total_outstanding="0.00"), [*ODD_VALUES, None, [1], {"a": []}, True, 1e300]),
         (from_woocommerce, woocommerce_order(), [*ODD_VALUES, None, [1], {"a": []}, True, 1e300]),
         (from_shopify_csv, shopify_rows(), ODD_VALUES),
         (from_amazon, sample_rows("amazon.txt")[1:], ODD_VALUES),

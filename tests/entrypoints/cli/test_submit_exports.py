@@ -8,6 +8,7 @@ import pytest
 
 from orderwright import Client
 from tests.application.imports.exports import SAMPLES, shopify_order, shopify_rows, write_rows
+from tests.corpus import VALID_ORDER
 from tests.entrypoints.cli.test_attention import operator as cli  # noqa: F401 - a fixture
 
 
@@ -163,3 +164,9 @@ def test_the_documented_webhook_handler_flags_changes(operator, submit):
     for changes in ({}, {"name": "#2", "cancelled_at": "2026-01-01"}, moved, {"cancelled_at": "2026-01-01"}):
         example["handle_order"](Client.from_runtime(operator.runtime), json.dumps(shopify_order(**changes)))
     assert sorted(item.problem.split()[3] for item in operator.items()) == ["cancelled", "edited"]
+
+
+@pytest.mark.parametrize("options", ["", "--dry-run"])
+def test_a_truncated_array_of_orders_is_only_a_partial_success(operator, tmp_path, options):
+    (tmp_path / "cut.json").write_text(f"[{json.dumps(VALID_ORDER)},")
+    assert "cut off" in operator.run(f"submit {tmp_path / 'cut.json'} {options}", 4).stderr
