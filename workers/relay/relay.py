@@ -10,7 +10,6 @@ The relay polls four times a second while any job is due or running. Otherwise, 
 run at once. A hash of the order ID determines which relay handles a job.
 """
 
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -20,6 +19,7 @@ import structlog
 
 from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, steps_not_calling
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
@@ -81,8 +81,8 @@ class Relay:
         self._settings = settings or RelaySettings()
         self._breakers = breakers or AllClosed()
         self._clock = clock
-        self._stopping = False
-        self._woken = threading.Event()
+        self._loop = PollingLoop()
+        self._backoff = Backoff()
         self._listener = listener or NullAppendListener()
         self._orphans_checked_at = float("-inf")
         self._cleaned_up_at = float("-inf")
@@ -98,33 +98,29 @@ class Relay:
 
     def stop(self) -> None:
         """Make `run` return after the current poll."""
-        self._stopping = True
-        self.wake()
+        self._loop.stop()
 
     def wake(self) -> None:
         """Trigger a poll immediately."""
-        self._woken.set()
+        self._loop.wake()
 
     def run(self) -> None:
         """Poll the job queue until stopped."""
         self._listener.listen(self.wake)
         try:
-            self._poll_loop()
+            self._loop.run(self._run_once)
         finally:
             self._listener.close()
 
-    def _poll_loop(self) -> None:
-        backoff = Backoff()
-        while not self._stopping:
-            try:
-                pause_s = 0.0 if self.poll() else self._next_pause_s()
-                backoff.reset()
-            except (StoreUnavailable, BrokerUnavailable) as error:
-                pause_s = backoff.next_delay()
-                log.warning("relay poll failed; will retry", reason=error.reason, failures=backoff.failures)
-            self._heartbeat.beat(reached=not backoff.failures)
-            self._woken.wait(pause_s)
-            self._woken.clear()
+    def _run_once(self) -> float:
+        try:
+            pause_s = 0.0 if self.poll() else self._next_pause_s()
+            self._backoff.reset()
+        except (StoreUnavailable, BrokerUnavailable) as error:
+            pause_s = self._backoff.next_delay()
+            log.warning("relay poll failed; will retry", reason=error.reason, failures=self._backoff.failures)
+        self._heartbeat.beat(reached=not self._backoff.failures)
+        return pause_s
 
     def _next_pause_s(self) -> float:
         interval_s = self._settings.interval_s * default_rng.uniform(0.75, 1.25)
