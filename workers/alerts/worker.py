@@ -8,7 +8,6 @@ again with the same Message-ID. If the mail server is unavailable, the worker re
 checks.
 """
 
-import threading
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING
 import msgspec
 import structlog
 
+from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.ports.alerts import AlertChannel
 from orderwright.domain.errors import StoreUnavailable, Transient
@@ -65,7 +65,8 @@ class AlertWorker:
         self._scan = run_scan
         self._clock = clock
         self._heartbeat = heartbeat or NullHeartbeat()
-        self._stop = threading.Event()
+        self._loop = PollingLoop()
+        self._next_scan_at = float("-inf")
         self._leases: LeaseManager | None = None
         self._lease: Lease | None = None
         self._is_leader = True
@@ -74,17 +75,18 @@ class AlertWorker:
 
     def stop(self) -> None:
         """Ask `run` to return."""
-        self._stop.set()
+        self._loop.stop()
 
     def run(self) -> None:
         """Scan every minute until stopped."""
-        next_scan_at = time.monotonic()
-        while not self._stop.is_set():
-            if time.monotonic() >= next_scan_at:
-                self.run_once()
-                next_scan_at = time.monotonic() + SCAN_INTERVAL_S
-            self._heartbeat.beat(reached=self._store_reachable)
-            self._stop.wait(HEARTBEAT_INTERVAL_S)
+        self._loop.run(self._poll)
+
+    def _poll(self) -> float:
+        if time.monotonic() >= self._next_scan_at:
+            self.run_once()
+            self._next_scan_at = time.monotonic() + SCAN_INTERVAL_S
+        self._heartbeat.beat(reached=self._store_reachable)
+        return HEARTBEAT_INTERVAL_S
 
     def run_once(self) -> None:
         """Run one scan and send an email if one is due."""
