@@ -14,6 +14,7 @@ from hashlib import sha256
 import structlog
 
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.intake.accept import Refused
 from orderwright.application.intake.outbox_interface import Outbox, OutboxStatus, PendingOrder
 from orderwright.application.ports.dead_letters import RejectedMessage
@@ -44,24 +45,28 @@ class OutboxForwarder:
         self._intake = intake
         self._add_dead_letter = add_dead_letter
         self._is_open = is_open
-        self._stop = threading.Event()
+        self._loop = PollingLoop()
+        self._backoff = Backoff(max_s=10.0)
+        self._prune_at = 0.0
 
     def stop(self) -> None:
         """Make `run` return after the current batch."""
-        self._stop.set()
+        self._loop.stop()
 
     def run(self) -> None:
         """Forward orders until stopped, retrying while either database is unavailable."""
-        backoff, prune_at, pause_s = Backoff(max_s=10.0), 0.0, 0.0
-        while not self._stop.wait(pause_s):
-            try:
-                pause_s = 0.0 if self.forward_batch() else POLL_INTERVAL_S
-                if time.monotonic() >= prune_at and not self._outbox.prune(RETENTION):
-                    prune_at = time.monotonic() + PRUNE_INTERVAL_S
-                backoff.reset()
-            except (StoreUnavailable, IntakeClosed) as error:
-                pause_s = backoff.next_delay()
-                log.warning("cannot forward the outbox; will retry", reason=error.reason, failures=backoff.failures)
+        self._loop.run(self._poll)
+
+    def _poll(self) -> float:
+        try:
+            pause_s = 0.0 if self.forward_batch() else POLL_INTERVAL_S
+            if time.monotonic() >= self._prune_at and not self._outbox.prune(RETENTION):
+                self._prune_at = time.monotonic() + PRUNE_INTERVAL_S
+            self._backoff.reset()
+        except (StoreUnavailable, IntakeClosed) as error:
+            pause_s = self._backoff.next_delay()
+            log.warning("cannot forward the outbox; will retry", reason=error.reason, failures=self._backoff.failures)
+        return pause_s
 
     def forward_batch(self) -> int:
         """Forward one batch and return its size. Orders stay pending while the intake is closed."""
