@@ -9,7 +9,7 @@ webhooks arrive twice, late or in the wrong sequence.
 
 from collections.abc import Callable, Collection, Sequence
 from datetime import timedelta
-from threading import Event, Thread
+from threading import Thread
 from typing import Protocol
 
 import structlog
@@ -19,6 +19,7 @@ from orderwright.application.commands.payments import (
     SyncAfterWebhook,
 )
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
@@ -76,46 +77,41 @@ class InboxProcessor:
         self._catch_up = catch_up
         self._handler = handler
         self._send_wakeups = send_wakeups
-        self._woken = Event()
-        self._stopping = Event()
+        self._loop = PollingLoop()
+        self._rounds = 0
         self._backoff = Backoff(max_s=POLL_INTERVAL_S)
-        self._thread = Thread(target=self._run, name="hints", daemon=True)
+        self._thread = Thread(target=self._loop.run, args=[self._poll], name="hints", daemon=True)
 
     def start(self) -> None:
         self._thread.start()
 
     def stop(self) -> None:
         """Stop the thread. Unprocessed webhooks stay in the inbox."""
-        self._stopping.set()
-        self._woken.set()
+        self._loop.stop()
         if self._thread.ident is not None:
             self._thread.join(5.0)
 
     def wake(self) -> None:
         """Signal that a webhook has arrived."""
-        self._woken.set()
+        self._loop.wake()
 
     def is_ready(self) -> bool:
         """Return whether the last database access succeeded."""
         return not self._backoff.failures
 
-    def _run(self) -> None:
-        rounds = 0
-        while not self._stopping.is_set():
-            self._woken.clear()
-            try:
-                if rounds % PRUNE_EVERY_ROUNDS == 0:
-                    self._inbox.delete_expired()
-                self._poll_provider()
-                processed = self.process_batch()
-                self._backoff.reset()
-                rounds += 1
-            except StoreUnavailable as error:
-                log.warning("webhook processing is waiting for the database", reason=error.reason)
-                self._stopping.wait(self._backoff.next_delay())
-                continue
-            if not processed:
-                self._woken.wait(POLL_INTERVAL_S)
+    def _poll(self) -> float:
+        try:
+            if self._rounds % PRUNE_EVERY_ROUNDS == 0:
+                self._inbox.delete_expired()
+            self._poll_provider()
+            processed = self.process_batch()
+        except StoreUnavailable as error:
+            log.warning("webhook processing is waiting for the database", reason=error.reason)
+            self._loop.sleep(self._backoff.next_delay())  # an arriving webhook must not shorten the backoff
+            return 0.0
+        self._backoff.reset()
+        self._rounds += 1
+        return 0.0 if processed else POLL_INTERVAL_S
 
     def _poll_provider(self) -> None:
         try:
