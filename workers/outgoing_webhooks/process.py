@@ -8,10 +8,11 @@ the endpoints. If no endpoints are configured, the process does not read the eve
 import time
 from contextlib import closing, suppress
 from datetime import timedelta
-from threading import Event, Thread
+from threading import Thread
 
 import structlog
 
+from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.feed.subscriptions import lease_name
 from orderwright.application.leases.manager import LeaseManager
@@ -43,19 +44,11 @@ class WebhookSender:
         self._enabled: dict[int, Endpoint] = {}
         self._threads: dict[int, Thread] = {}
         self._prune_at = 0.0
-        self._stopping = Event()
+        self._loop = PollingLoop()
 
     def run(self) -> bool:
         """Send until `stop` is called. Return whether the requests in progress finished in time."""
-        while not self._stopping.is_set():
-            try:
-                self._reload()
-                self._start_threads()
-                self._heartbeat.beat(reached=True)
-            except StoreUnavailable as error:
-                log.warning("the webhook sender is waiting for the database", reason=error.reason)
-                self._heartbeat.beat(reached=False)
-            self._stopping.wait(RELOAD_INTERVAL_S)
+        self._loop.run(self._poll)
         deadline = time.monotonic() + self._grace_s
         for thread in self._threads.values():
             thread.join(max(0.0, deadline - time.monotonic()))
@@ -68,7 +61,17 @@ class WebhookSender:
             self._send(endpoint, until_idle=True)
 
     def stop(self) -> None:
-        self._stopping.set()
+        self._loop.stop()
+
+    def _poll(self) -> float:
+        try:
+            self._reload()
+            self._start_threads()
+            self._heartbeat.beat(reached=True)
+        except StoreUnavailable as error:
+            log.warning("the webhook sender is waiting for the database", reason=error.reason)
+            self._heartbeat.beat(reached=False)
+        return RELOAD_INTERVAL_S
 
     def _reload(self) -> None:
         endpoints = self._dependencies.store.endpoints()
@@ -96,7 +99,7 @@ class WebhookSender:
             log.warning("sending webhooks was interrupted", name=endpoint.subscription, reason=str(error))
         except Exception:  # an unreadable event or secret must not stop the other endpoints
             log.exception("sending webhooks failed", name=endpoint.subscription)
-            self._stopping.wait(ERROR_DELAY_S)
+            self._loop.sleep(ERROR_DELAY_S)
 
     def _send(self, endpoint: Endpoint, *, until_idle: bool) -> None:
         """Send until the process stops or the endpoint changes."""
@@ -104,7 +107,7 @@ class WebhookSender:
             self._leases.hold(lease_name(endpoint.subscription), outside=True) as lease,
             closing(EndpointSender(endpoint, lease, self._dependencies)) as sender,
         ):
-            while sender.active and not self._stopping.is_set() and self._enabled.get(endpoint.id) == endpoint:
+            while sender.active and not self._loop.is_stopping() and self._enabled.get(endpoint.id) == endpoint:
                 next_poll = time.monotonic() + POLL_INTERVAL_S
                 progressed = sender.enqueue()
                 while sender.send():
@@ -112,6 +115,6 @@ class WebhookSender:
                     if time.monotonic() > next_poll:
                         break
                 if not until_idle:
-                    self._stopping.wait(max(0.0, next_poll - time.monotonic()))
+                    self._loop.sleep(max(0.0, next_poll - time.monotonic()))
                 elif not progressed:
                     return

@@ -105,7 +105,7 @@ class Projector:
         self._balancer = balancer
         self._stopping = False
         self._listener = listener or NullAppendListener()
-        self._woken: SimpleQueue[None] = SimpleQueue()  # unlike an Event, safe to use from a signal handler
+        self._woken: SimpleQueue[None] = SimpleQueue()  # unlike `PollingLoop`, safe to use from a signal handler
         self._pause_s = MIN_PAUSE_S
         self._backoff = Backoff()
         self._failed_at = float("-inf")
