@@ -6,10 +6,11 @@ The warning appears once for each affected connection setting, such as `database
 
 from collections.abc import Iterable
 from functools import cache
-from ipaddress import ip_address
 
 import structlog
 from psycopg.conninfo import conninfo_to_dict
+
+from orderwright.application.loopback import is_loopback
 
 log = structlog.get_logger()
 
@@ -18,12 +19,7 @@ VERIFIED = "verify-full"
 
 def is_local_host(host: str) -> bool:
     """Return whether the host is local. Names are not resolved, so only `localhost` counts as a local name."""
-    if not host or host.startswith(("/", "@")) or host == "localhost":
-        return True
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return False
+    return not host or host.startswith(("/", "@")) or is_loopback(host)
 
 
 def warn_if_database_unverified(dsn: str, setting: str = "database_url") -> None:

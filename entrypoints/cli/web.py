@@ -45,7 +45,7 @@ def web(
 ) -> int:
     """Run the web server for the HTTP API, the admin dashboard, incoming webhooks or Prometheus metrics."""
     require_web_extra()
-    from orderwright.entrypoints.web.dashboard.auth import is_loopback
+    from orderwright.application.loopback import is_loopback
     from orderwright.entrypoints.web.server import Address
     from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, build_web_process
 

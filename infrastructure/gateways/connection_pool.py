@@ -9,13 +9,13 @@ Each external service has its own pool, so a slow service cannot use up the conn
 import re
 import ssl
 from collections.abc import Mapping
-from ipaddress import ip_address
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 from urllib.parse import urlsplit
 
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.diagnostics.trace_context import current_traceparent
+from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
 from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
 from orderwright.infrastructure.gateways.proxy import proxy_for
@@ -171,11 +171,3 @@ def _endpoint(base_url: str, tls: ssl.SSLContext | None) -> tuple[Endpoint, str]
             f"the service is only a test simulator, you can use {INSECURE}:// to connect without encryption"
         )
     return Endpoint(host=parts.hostname, port=parts.port or 80), parts.path.rstrip("/")
-
-
-def is_loopback(host: str) -> bool:
-    """Return whether the host is a loopback address, which does not require TLS."""
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Literal
 from urllib.parse import urlsplit
@@ -12,6 +11,7 @@ from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
 
 from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.loopback import is_loopback
 from orderwright.application.ports.messaging import MAX_BODY_BYTES, QUEUE_NAME
 from orderwright.domain.errors import Misconfigured
 
@@ -84,7 +84,7 @@ class BrokerSettings:
     def unencrypted_hosts(self) -> tuple[str, ...]:
         """Remote hosts that receive all traffic, including the password, unencrypted."""
         unencrypted = [parts.hostname or "" for node in self.nodes if (parts := urlsplit(node)).scheme == "amqp"]
-        return tuple(host for host in unencrypted if not _is_loopback(host))
+        return tuple(host for host in unencrypted if not is_loopback(host))
 
     @property
     def guest_hosts(self) -> tuple[str, ...]:
@@ -150,13 +150,6 @@ def _is_valid_dsn(dsn: str) -> bool:
     except ProgrammingError:
         return False
     return True
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
 
 
 def checked_queues(queues: Iterable[str]) -> tuple[str, ...]:

@@ -20,6 +20,7 @@ from urllib.parse import urlsplit
 
 from werkzeug import Request
 
+from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.entrypoints.web.dashboard.passwords import verify_password
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
@@ -128,16 +129,6 @@ def is_same_origin(request: Request) -> bool:
     if site is not None:
         return site == "same-origin"
     return urlsplit(request.headers.get("Origin", "")).netloc.lower() == request.host.lower() != ""
-
-
-def is_loopback(host: str) -> bool:
-    """Return whether `host` is "localhost" or a loopback address."""
-    if host == "localhost":
-        return True
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return False
 
 
 def _token(request: Request) -> str:

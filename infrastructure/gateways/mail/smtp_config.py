@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import Literal
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.connection_pool import is_loopback
 
 Security = Literal["tls", "starttls", "none"]
 
