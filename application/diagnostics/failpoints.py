@@ -220,12 +220,6 @@ def arm(environment: Mapping[str, str]) -> bool:
     return True
 
 
-def disarm() -> None:
-    """Deactivate the plan. Used by tests that share a process."""
-    global _plan  # noqa: PLW0603 - as above
-    _plan = None
-
-
 def read_plan(text: str) -> list[Rule]:
     """Parse a plan into rules. The plan `none` injects no faults and only logs the points reached."""
     return [_parse_rule(part.strip()) for part in text.split(",") if part.strip() not in {"", "none"}]

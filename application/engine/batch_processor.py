@@ -137,10 +137,6 @@ class BatchProcessor:
         self.orders.clear()
         self.stock.clear()
 
-    def reload(self, order_id: str) -> LoadedOrder:
-        """Reload one order from the event store."""
-        return self.reload_many([order_id])[order_id]
-
     def reload_many(self, order_ids: Sequence[str]) -> dict[str, LoadedOrder]:
         """Reload these orders from the event store."""
         self.evict(order_ids)

@@ -11,9 +11,7 @@ from orderwright.domain import id_encoding, outside
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import http_endpoints, requests
-from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
-from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
 class HttpRiskAssessor:
@@ -161,25 +159,6 @@ class HttpNotifier:
             facts={name: text for name, text in request.facts if name not in {"carrier", "tracking_url"}},
         )
         return http_endpoints.NOTIFY.call(self._pool, request.key, body).to_domain()
-
-
-def http_gateways(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> GatewayRouter:
-    """Create adapters for services that share a base URL, such as the simulator. Each gets its own connection pool.
-
-    A warehouse is included only if `warehouse_url` is given. `threads=0` means a single caller and one connection.
-    """
-    urls = [base_url] * 4 + ([warehouse_url] if warehouse_url else [])
-    pools = [ConnectionPool(url, threads=max(1, threads), deadline_s=deadline_s) for url in urls]
-    risk, payments, carrier, mail, *warehouse = pools
-    return GatewayRouter(
-        risk=HttpRiskAssessor(risk),
-        payments=HttpPaymentGateway(payments),
-        carrier=HttpCarrier(carrier),
-        mail=HttpNotifier(mail),
-        warehouse=HttpWarehouse(*warehouse) if warehouse else None,
-        close_callbacks=tuple(pool.close for pool in pools),
-        cooperative_services=frozenset({"risk", "payment", "carrier", "mail", "warehouse"}),
-    )
 
 
 def _label_body(request: outside.BuyLabel) -> requests.BuyLabel:

@@ -153,7 +153,7 @@ class Shop(Generic[S, W]):
         )
 
     def view(self, order_id: str) -> OrderView:
-        return BatchProcessor(self.store, self.policy, ()).reload(order_id).view
+        return BatchProcessor(self.store, self.policy, ()).reload_many([order_id])[order_id].view
 
     def stock(self, sku: str = "cup", warehouse: str = "north") -> stocks.Stock:
         events = self.store.read({processes.stock_stream(warehouse, sku): 0})

@@ -5,24 +5,17 @@ source for undefined names, such as a misspelled variable.
 """
 
 from collections.abc import Iterator
-from pathlib import Path
 
 from babel import Locale
 from jinja2 import Environment, TemplateSyntaxError, meta, nodes
 
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer, RenderError
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES, Variables, build_context
-from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem, template_files
+from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction"})
 """Variables available in every template."""
-
-
-def check_templates(directory: Path | None) -> tuple[TemplateProblem, ...]:
-    """Return the problems in a custom template directory, or an empty tuple if every email renders."""
-    templates = template_files(directory)
-    return (*templates.problems, *find_problems(EmailRenderer(templates, shop="Shop")))
 
 
 def find_problems(renderer: EmailRenderer) -> tuple[TemplateProblem, ...]:

@@ -177,9 +177,9 @@ def test_call_without_events_needs_no_append(shop: PostgresShop) -> None:
 def test_reloading_an_order_bypasses_the_cache(shop: PostgresShop) -> None:
     shop.place("o1")
     batch = BatchProcessor(shop.store, shop.policy, ())
-    assert batch.reload("o1").view.order.holds == {}
+    assert batch.reload_many(["o1"])["o1"].view.order.holds == {}
     shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
-    assert HoldReason.OTHER in batch.reload("o1").view.order.holds
+    assert HoldReason.OTHER in batch.reload_many(["o1"])["o1"].view.order.holds
 
 
 def test_all_jobs_of_a_corrupt_order_are_released_when_one_is_fenced(

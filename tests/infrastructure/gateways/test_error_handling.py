@@ -26,7 +26,7 @@ from orderwright.domain.outside import (
     Refused,
 )
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.http import HttpPaymentGateway, http_gateways
+from orderwright.infrastructure.gateways.http import HttpPaymentGateway
 from tests.contracts.gateways import authorization, capture, pick
 from tests.greenlet_future import submit_greenlet
 from tests.infrastructure.gateways.scripted_server import (
@@ -39,6 +39,7 @@ from tests.infrastructure.gateways.scripted_server import (
 )
 from tests.servers.certificates import Certificates
 from tests.servers.closed_port import CLOSED_ADDRESS
+from tests.support.http_gateways import http_gateways
 
 CAPTURED = json.dumps({"result": "captured", "reference": "cap_1", "amount": 500, "currency": "EUR"}).encode()
 PROBLEM = json.dumps({"error": "invalid", "message": "no"}).encode()

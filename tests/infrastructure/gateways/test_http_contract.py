@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from orderwright.domain.outside import CustomerNotified
-from orderwright.infrastructure.gateways.http import http_gateways
 from tests.contracts.gateways import GatewayContract, Harness, mail, pick
 from tests.servers.simulator import Simulator
+from tests.support.http_gateways import http_gateways
 
 _FAULTS = {"lost_answer": "drop_after", "error_before": "error_before", "too_many": "too_many"}
 

@@ -13,13 +13,13 @@ from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
 from orderwright.domain import outside
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.http import http_gateways
 from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS
 from orderwright.infrastructure.gateways.openapi import document
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
 from tests.domain.examples import eur
 from tests.infrastructure.gateways.scripted_server import respond_with, scripted_server
 from tests.servers.simulator import Simulator
+from tests.support.http_gateways import http_gateways
 
 DOCUMENT = document()
 METHODS = {"get", "post"}

@@ -4,11 +4,11 @@ import sqlite3
 from contextlib import closing
 
 from orderwright.domain.outside import PaymentAuthorized, PaymentCaptured, PaymentRefunded
-from orderwright.infrastructure.gateways.http import http_gateways
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from tests.contracts.gateways import authorization, capture, refund
 from tests.servers.simulator import Simulator
+from tests.support.http_gateways import http_gateways
 
 NEWER_TABLES = ("refunds", "stand_downs", "picks")
 """Tables that the first release did not have."""

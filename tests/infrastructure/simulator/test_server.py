@@ -14,9 +14,9 @@ import pytest
 
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import LabelBought, PaymentAuthorized, PaymentCaptured
-from orderwright.infrastructure.gateways.http import http_gateways
 from tests.contracts.gateways import authorization, capture, label
 from tests.servers.simulator import ROOT, Simulator
+from tests.support.http_gateways import http_gateways
 from tests.waiting import await_that
 
 TRANSIENT_FAULTS = (

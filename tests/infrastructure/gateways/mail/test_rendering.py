@@ -9,8 +9,8 @@ import pytest
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
-from orderwright.infrastructure.gateways.mail.template_files import template_files
-from orderwright.infrastructure.gateways.mail.template_validation import check_templates
+from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
+from orderwright.infrastructure.gateways.mail.template_validation import find_problems
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 from tests.docs.page import ROOT
 
@@ -36,6 +36,12 @@ def render(
         template_files(directory), shop="Shop", language=language, links=TrackingLinks(tracking_url)
     )
     return renderer.render(name, facts, order="1001", to="Ada")
+
+
+def check_templates(directory: Path | None) -> tuple[TemplateProblem, ...]:
+    """Return the problems in a custom template directory, or an empty tuple if every email renders."""
+    templates = template_files(directory)
+    return (*templates.problems, *find_problems(EmailRenderer(templates, shop="Shop")))
 
 
 def problems(directory: Path) -> list[str]:
