@@ -1,6 +1,5 @@
 """`orderwright broker`: create and check the message broker's queues."""
 
-from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -35,7 +34,8 @@ def check(cli: Cli) -> int:
     """
     with cli.runtime() as runtime:
         findings = list(runtime.broker_admin.check())
-    cli.rows([asdict(finding) for finding in findings], ["state", "what", "why", "fix"])
+    rows = [{"what": item.check, "state": item.state, "why": item.why, "fix": item.fix} for item in findings]
+    cli.rows(rows, ["state", "what", "why", "fix"])
     return FAILED if any(finding.state == "fail" for finding in findings) else 0
 
 

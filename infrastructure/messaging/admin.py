@@ -17,8 +17,8 @@ from orderwright.infrastructure.messaging.wakeups import QUEUES, queue_of
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from orderwright.application.doctor.findings import Finding
     from orderwright.infrastructure.messaging.broker import Broker
-    from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult
 
 STEP_QUEUES = [queue_of(step) for step in Step]
 MIN_PASSWORD_LENGTH = 16
@@ -59,9 +59,10 @@ class BrokerAdmin:
     def guest_hosts(self) -> tuple[str, ...]:
         return self._broker().settings.guest_hosts
 
-    def check(self) -> "Iterator[CheckResult]":
+    def check(self) -> "Iterator[Finding]":
         """Check that the queues exist and are configured correctly."""
-        from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult, inspect_amqp
+        from orderwright.application.doctor.findings import Finding
+        from orderwright.infrastructure.messaging.rabbitmq_health import inspect_amqp
 
         broker = self._broker()
         names = [*QUEUES, DEAD_QUEUE]
@@ -72,11 +73,11 @@ class BrokerAdmin:
             for queue in names:
                 waiting = publisher.depth(queue)
                 if waiting is None:
-                    yield CheckResult(
-                        what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup"
+                    yield Finding(
+                        check=queue, state="fail", why="there is no such queue", fix="orderwright broker setup"
                     )
                 else:
-                    yield CheckResult(what=queue, state="ok", why=f"{waiting} messages")
+                    yield Finding(check=queue, state="ok", why=f"{waiting} messages")
 
 
 def broker_definitions(*, vhost: str, nodes: int, max_length: int, passwords: Path | None) -> Definitions:

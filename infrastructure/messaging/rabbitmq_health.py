@@ -12,12 +12,13 @@ import re
 import secrets
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from time import monotonic, sleep
 from typing import Literal
 
 import amqp
 
+from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -39,17 +40,7 @@ ARGUMENT_MISMATCH = re.compile(
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CheckResult:
-    """The result of one check, with a suggested fix."""
-
-    what: str
-    state: Literal["ok", "warn", "fail"]
-    why: str
-    fix: str = ""
-
-
-def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[CheckResult]:
+def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[Finding]:
     """Check each node, each queue and dead-letter routing. Raises `BrokerUnavailable` if no node is reachable."""
     yield from _check_nodes(settings)
     connection = AmqpConnection(settings, consuming=False)
@@ -62,20 +53,20 @@ def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[Ch
         connection.close()
 
 
-def _check_nodes(settings: BrokerSettings) -> Iterator[CheckResult]:
+def _check_nodes(settings: BrokerSettings) -> Iterator[Finding]:
     for node in settings.nodes:
         connection = AmqpConnection(replace(settings, url=node), consuming=False)
         try:
             connection.open()
-            yield CheckResult(what=f"node {host_and_port(node)}", state="ok", why=_product(connection))
+            yield Finding(check=f"node {host_and_port(node)}", state="ok", why=_product(connection))
         except (OSError, amqp.exceptions.AMQPError) as error:
             why, fix = f"{type(error).__name__}: {error}", "run `rabbitmq-diagnostics check_running` on that host"
-            yield CheckResult(what=f"node {host_and_port(node)}", state="fail", why=why, fix=fix)
+            yield Finding(check=f"node {host_and_port(node)}", state="fail", why=why, fix=fix)
         finally:
             connection.close()
 
 
-def _check_queues(connection: AmqpConnection, queues: Sequence[str]) -> Iterator[CheckResult]:
+def _check_queues(connection: AmqpConnection, queues: Sequence[str]) -> Iterator[Finding]:
     """Report a timeout as a result. Declarations can hang while a node is down, and the caller needs to see which."""
     try:
         for queue in queues:
@@ -83,7 +74,7 @@ def _check_queues(connection: AmqpConnection, queues: Sequence[str]) -> Iterator
         yield _check_dead_lettering(connection)
     except TimeoutError:
         why, fix = "the broker did not respond in time", "start any stopped node, then repeat the check"
-        yield CheckResult(what="remaining checks", state="fail", why=why, fix=fix)
+        yield Finding(check="remaining checks", state="fail", why=why, fix=fix)
 
 
 def _product(connection: AmqpConnection) -> str:
@@ -91,14 +82,14 @@ def _product(connection: AmqpConnection) -> str:
     return f"{server.get('product', '?')} {server.get('version', '?')}, cluster {server.get('cluster_name', '?')}"
 
 
-def _check_queue(connection: AmqpConnection, queue: str) -> CheckResult:
+def _check_queue(connection: AmqpConnection, queue: str) -> Finding:
     try:
         depth = connection.passive_declare(queue)
     except amqp.exceptions.AccessRefused:
         fix = "grant the user a permission on the ow_ queues, as `orderwright broker definitions` does"
-        return CheckResult(what=queue, state="warn", why="the RabbitMQ user may not inspect the queue", fix=fix)
+        return Finding(check=queue, state="warn", why="the RabbitMQ user may not inspect the queue", fix=fix)
     if depth is None:
-        return CheckResult(what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
+        return Finding(check=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
     errors: list[str] = []
     for arguments in valid_argument_sets(connection.settings, queue):
         try:
@@ -106,23 +97,23 @@ def _check_queue(connection: AmqpConnection, queue: str) -> CheckResult:
         except amqp.exceptions.PreconditionFailed as error:
             errors.append(str(error))
         except amqp.exceptions.AccessRefused:
-            return CheckResult(
-                what=queue, state="ok", why=f"{depth} messages; the RabbitMQ user may not check the queue arguments"
+            return Finding(
+                check=queue, state="ok", why=f"{depth} messages; the RabbitMQ user may not check the queue arguments"
             )
         else:
             note = "" if "x-overflow" in arguments else "; limits are left to policies"
-            return CheckResult(what=queue, state="ok", why=f"quorum, {depth} messages{note}")
+            return Finding(check=queue, state="ok", why=f"quorum, {depth} messages{note}")
     return _describe_mismatch(queue, *errors)
 
 
-def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> CheckResult:
+def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> Finding:
     """Report the argument that differs. If the queue has no limits, compare it with the minimal declaration."""
     match = ARGUMENT_MISMATCH.search(minimal_error if "current is none" in full_error else full_error)
     name, received, current = match.groups() if match else ("kind", "", full_error)
     state: Literal["warn", "fail"] = "warn" if name in NONCRITICAL_ARGUMENTS else "fail"
     fix = f"when the queue is empty, run rabbitmqctl delete_queue {queue}, then orderwright broker setup"
     why = f"declared with a different {name}: {current.strip()}, expected {received.strip()}"
-    return CheckResult(what=queue, state=state, why=why, fix=fix)
+    return Finding(check=queue, state=state, why=why, fix=fix)
 
 
 def _declare_ignoring_group_size(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
@@ -142,7 +133,7 @@ def _declare(connection: AmqpConnection, queue: str, arguments: dict[str, object
     channel.close()
 
 
-def _check_dead_lettering(connection: AmqpConnection) -> CheckResult:
+def _check_dead_lettering(connection: AmqpConnection) -> Finding:
     """Check that a rejected message is dead-lettered. Uses two temporary queues, so no other consumer receives it."""
     probe = f"ow_check_{secrets.token_hex(4)}"
     settings = replace(connection.settings, dead_queue=f"{probe}_dead")
@@ -153,8 +144,8 @@ def _check_dead_lettering(connection: AmqpConnection) -> CheckResult:
         arrived_s = _time_dead_lettering(connection.new_channel(), *queues)
     except amqp.exceptions.AccessRefused:
         why = "skipped: the RabbitMQ user may not create queues"
-        return CheckResult(
-            what="dead letters",
+        return Finding(
+            check="dead letters",
             state="ok",
             why=why,
             fix="repeat the check as the RabbitMQ user that runs `orderwright broker setup`",
@@ -166,9 +157,9 @@ def _check_dead_lettering(connection: AmqpConnection) -> CheckResult:
     if arrived_s is None:
         why = f"a rejected test message did not reach the dead-letter queue in {PROBE_S:g} s"
         fix = "rabbitmqctl enable_feature_flag all"
-        return CheckResult(what="dead letters", state="fail", why=why, fix=fix)
-    return CheckResult(
-        what="dead letters",
+        return Finding(check="dead letters", state="fail", why=why, fix=fix)
+    return Finding(
+        check="dead letters",
         state="ok",
         why=f"a rejected test message arrived in the dead-letter queue after {arrived_s:.2f} s",
     )

@@ -12,6 +12,7 @@ import pytest
 from kombu import Connection
 
 from orderwright.application.doctor import installation
+from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
@@ -20,7 +21,6 @@ from orderwright.infrastructure.messaging.admin import STEP_QUEUES, read_passwor
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import accept_all
-from orderwright.infrastructure.messaging.rabbitmq_health import CheckResult
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import role_permissions
 from tests.contracts.inbox import TIMEOUT_S, Inbox
@@ -59,10 +59,10 @@ def admin(url: str) -> Iterator[Runtime]:
         yield runtime
 
 
-def run_check(url: str) -> dict[str, CheckResult]:
+def run_check(url: str) -> dict[str, Finding]:
     """Run the broker check and return the results by subject."""
     with admin(url) as runtime:
-        return {entry.what: entry for entry in runtime.broker_admin.check()}
+        return {entry.check: entry for entry in runtime.broker_admin.check()}
 
 
 def create_vhost(node: RabbitNode, name: str) -> str:
