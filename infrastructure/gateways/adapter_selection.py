@@ -73,7 +73,7 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
 def invalid_token_router(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter | None:
     """Build a router for one service with an invalid token, or return None if it uses no token."""
     choice = str(getattr(settings, f"{name}_service")) or settings.gateway_url or ""
-    if settings.service_token is None or not choice.startswith("http"):
+    if settings.service_token is None or not (choice.startswith("http") and "://" in choice):
         return None
     return single_service_router(
         name, settings.model_copy(update={"service_token": SecretStr("somebody-else")}), exit_stack

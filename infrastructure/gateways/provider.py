@@ -116,4 +116,4 @@ class Provider(Struct, frozen=True, kw_only=True):
     def is_selected(self, settings: Settings) -> bool:
         """Return whether the setting of this provider's service names it."""
         choice = str(getattr(settings, f"{self.service}_service"))
-        return choice.startswith(self.name) if self.is_url_scheme else choice == self.name
+        return (choice.startswith(self.name) and "://" in choice) if self.is_url_scheme else choice == self.name

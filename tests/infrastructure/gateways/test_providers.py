@@ -85,3 +85,17 @@ def test_custom_adapter_loads_from_the_working_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", [])
     assert custom_adapter("payment_service", "adapter_in_working_directory:create") == "adapter"
+
+
+@pytest.mark.parametrize(
+    ("choice", "is_smtp"),
+    [
+        ("smtp://127.0.0.1", True),
+        ("smtps://shop@mail.example", True),
+        ("smtp+insecure://relay", True),
+        ("smtp_relay:create", False),
+        ("smtp:create", False),
+    ],
+)
+def test_only_a_url_selects_smtp(settings, choice, is_smtp):
+    assert (providers.selected("mail", settings.model_copy(update={"mail_service": choice})) is not None) == is_smtp
