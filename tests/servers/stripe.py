@@ -115,7 +115,7 @@ class InProcessAccount:
         return self._request(f"/customers/{identity}", "POST", json.dumps({"payment_method": card}))
 
     def dispute(self, payment: str, **fields: Any) -> str:
-        """Open a dispute on a captured PaymentIntent and return its ID. Accepts `amount` and `status`."""
+        """Open a dispute on a captured PaymentIntent and return its ID. Accepts `amount`, `status` and `case_type`."""
         return str(self._request(f"/bank/{payment}", "POST", json.dumps(fields))["id"])
 
     def set_status(self, object_id: str, status: str) -> dict[str, Any]:

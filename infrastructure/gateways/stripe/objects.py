@@ -134,8 +134,17 @@ class Refund(Resource):
     metadata: Metadata = {}
 
 
+class DisputedCard(_Object):
+    case_type: Code | None = None
+
+
+class DisputedMethod(_Object):
+    card: DisputedCard | None = None
+
+
 class Dispute(Resource):
     status: Code
+    payment_method_details: DisputedMethod | None = None
     reason: Code
     amount: Amount
     currency: Code

@@ -12,8 +12,10 @@ from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Clien
 from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, has_expired
 from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, Page, Refund, Session
 
-_LOST_BY_STATUS = {"lost": True, "won": False, "warning_closed": False, "prevented": False}
+_LOST_BY_STATUS = {"lost": True, "won": False, "warning_closed": False}
 """Any other status is undecided, including an inquiry (`warning_...`), which has withdrawn no funds yet."""
+_LOST_BY_PREVENTION: dict[str | None, bool] = {"resolution": True, "block": False}
+"""A resolution refunds the customer, and a block does not. A prevented dispute of any other type is undecided."""
 
 
 def read(client: Client, order_id: str, reference: str, now: datetime) -> PaymentState | None:
@@ -59,9 +61,12 @@ def _refund(refund: Refund) -> RefundState:
 
 
 def _dispute(dispute: Dispute) -> DisputeState:
+    lost = _LOST_BY_STATUS.get(dispute.status)
+    if dispute.status == "prevented" and (details := dispute.payment_method_details) and details.card:
+        lost = _LOST_BY_PREVENTION.get(details.card.case_type)
     return DisputeState(
         reference=dispute.id,
         amount=from_stripe(dispute.amount, dispute.currency),
         reason=dispute.reason,
-        lost=_LOST_BY_STATUS.get(dispute.status),
+        lost=lost,
     )

@@ -17,14 +17,22 @@ _TRANSITIONS = {
 
 
 def create(
-    store: ObjectStore, charge: StripeObject, amount: int | None = None, status: str = "needs_response"
+    store: ObjectStore,
+    charge: StripeObject,
+    amount: int | None = None,
+    status: str = "needs_response",
+    case_type: str | None = None,
 ) -> StripeObject:
-    """Open a chargeback, or an inquiry (`warning_needs_response`), which withdraws no funds."""
+    """Open a chargeback, an inquiry (`warning_needs_response`), which withdraws no funds, or a `prevented` dispute.
+
+    The `case_type` of a prevented dispute is `block`, or `resolution` if the customer got the money back.
+    """
     if not charge["amount_captured"]:
         raise invalid_request(f"Charge {charge['id']} cannot be disputed, because nothing was captured.")
-    if status not in {"needs_response", "warning_needs_response"}:
+    if status not in {"needs_response", "warning_needs_response", "prevented"}:
         raise invalid_request(f"A dispute cannot open as {status}.", param="status")
     charge["disputed"] = True
+    case_type = case_type or {"needs_response": "chargeback", "warning_needs_response": "inquiry"}.get(status)
     dispute = store.add(
         "dp",
         "dispute",
@@ -33,9 +41,10 @@ def create(
         currency=charge["currency"],
         metadata={},
         payment_intent=charge["payment_intent"],
+        payment_method_details={"type": "card", "card": {"case_type": case_type}} if case_type else None,
         reason="fraudulent",
         status=status,
-        is_charge_refundable=status != "needs_response",
+        is_charge_refundable=status != "needs_response" and case_type != "resolution",
     )
     store.emit_event("charge.dispute.created", dispute)
     if status == "needs_response":

@@ -163,6 +163,7 @@ class BankAction(Body):
 
     status: str = "needs_response"
     amount: Amount | None = None
+    case_type: str | None = None
 
 
 class NoParameters(Body):

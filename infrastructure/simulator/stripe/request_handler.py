@@ -134,7 +134,7 @@ class RequestHandler:
         if object_id.startswith("dp_"):
             return disputes.set_status(store, store.get("dispute", object_id), action.status)
         charge = store.get("charge", store.get("payment_intent", object_id)["latest_charge"])
-        return disputes.create(store, charge, action.amount, action.status)
+        return disputes.create(store, charge, action.amount, action.status, action.case_type)
 
 
 def _check_permission(request: Request, behavior: Behavior) -> None:

@@ -356,6 +356,28 @@ def test_a_pending_refund_blocks_nothing(shop, result, state):
     assert len(shop.account.all("refund")) == 1
 
 
+@pytest.mark.parametrize(("case_type", "lost"), [("resolution", True), ("block", False), (None, None)])
+def test_a_prevented_dispute_stops_the_goods_unless_it_was_blocked(shop, case_type, lost):
+    payment = shop.submit(shop.paid(**AUTOMATIC))
+    prevented = shop.account.dispute(payment, status="prevented", case_type=case_type)
+    shop.notify()
+    assert shop.view("o1").payment.disputes[prevented].lost is lost
+    assert (list(shop.holds()), shop.picking()) == (([], [1]) if lost is False else (["HIGH_RISK_OF_FRAUD"], []))
+    if lost is not False:
+        shop.do(ReleaseOrder)
+    shop.do(SyncPayment)
+    assert not shop.holds()
+    assert shop.picking()
+
+
+def test_a_cancelled_order_is_not_refunded_after_a_prevented_dispute_returned_the_money(shop):
+    shop.account.dispute(shop.submit(shop.paid(**AUTOMATIC)), status="prevented", case_type="resolution")
+    shop.notify()
+    shop.do(CancelOrder)
+    assert not shop.world.requests(RefundPayment)
+    assert balance(shop.view("o1")).kept == 0
+
+
 def test_a_cancelled_order_is_refunded_only_if_the_shop_wins_the_dispute(shop):
     chargeback = dispute(shop.account, shop.submit(shop.paid(**AUTOMATIC)))
     shop.do(CancelOrder)
