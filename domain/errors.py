@@ -77,6 +77,13 @@ class RateLimited(Transient):
     """
 
 
+class InsufficientFunds(Transient):
+    """The shop's prepaid account at the service cannot pay for the request.
+
+    The worker retries later. The request counts neither as an attempt nor for the circuit breaker.
+    """
+
+
 class OutcomeUnknown(Transient):
     """The service may have processed the request. Look up its status by idempotency key before retrying.
 

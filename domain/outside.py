@@ -176,6 +176,9 @@ class BuyLabel(Struct, frozen=True, kw_only=True):
 
     `service` is the order's shipping method. `weight_g` includes the packaging. It is 0 if unknown, and `ship_from` and
     `size_cm` are None. For a return label, `person` is still the customer and `ship_from` the warehouse.
+
+    Staff can enter `chosen_service` (as `Carrier:Service`) and `export_exemption` (a US export filing exemption or
+    number). `declare_customs` is true if they entered customs data.
     """
 
     key: str
@@ -189,11 +192,14 @@ class BuyLabel(Struct, frozen=True, kw_only=True):
     size_cm: Size | None = None
     ship_from: ShipFrom | None = None
     is_return: bool = False
+    chosen_service: str = ""
+    export_exemption: str = ""
+    declare_customs: bool = False
 
     def needs_customs(self) -> bool:
-        """Return whether the parcel crosses a customs border. False if the sender is unknown."""
+        """Return whether staff entered customs data or the parcel crosses a customs border from a known sender."""
         ship_to = require_decrypted(self.person).ship_to
-        return self.ship_from is not None and needs_customs(self.ship_from.address, ship_to)
+        return self.declare_customs or (self.ship_from is not None and needs_customs(self.ship_from.address, ship_to))
 
     def missing_data(self) -> "Refused | None":
         """Return a rejection that names a missing sender, weight or customs data, for carriers that require them."""
@@ -222,6 +228,7 @@ class LabelBought(Struct, frozen=True, kw_only=True):
     """A purchased label. If `followed` is false, `tracking` is only an internal name and cannot be tracked.
 
     `voidable` means that staff can void the label at the shipping provider, so tracking starts before shipment.
+    `cost` is zero if the price is unknown.
     """
 
     tracking: str

@@ -4,6 +4,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Address, Money, Units
 
 LabelMediaType = Literal["application/pdf", "image/png", "image/svg+xml", "application/zpl"]
@@ -20,14 +21,29 @@ _SPECIAL_POSTAL_CODES = {
     "IT": ("22061", "23041"),  # Campione, Livigno
     "US": ("09", "340", "962", "963", "964", "965", "966", "969", "96799"),  # military mail, Pacific islands
 }
+_TERRITORIES = {
+    "GB": {"JE": "JE", "GY": "GG"},
+    "US": {"006": "PR", "007": "PR", "008": "VI", "009": "PR"},
+}
+"""The country codes of territories that addresses often give as a part of another country, by postal code prefix."""
+
+
+class TaxId(Struct, frozen=True, kw_only=True):
+    """A sender's tax number. `type` is, for example, EORI or IOSS, and `country` issued the number."""
+
+    type: str
+    number: str
+    country: str
 
 
 class ShipFrom(Struct, frozen=True, kw_only=True):
-    """A warehouse's address and contact details."""
+    """A warehouse's address, contact details and data for customs declarations."""
 
     address: Address
     phone: str = ""
     email: str = ""
+    tax_ids: tuple[TaxId, ...] = ()
+    export_exemption: str = ""
 
 
 class ParcelItem(Struct, frozen=True, kw_only=True, gc=False):
@@ -78,13 +94,22 @@ class LabelDocument(Struct, frozen=True, kw_only=True):
         return f"LabelDocument({self.media_type}, {len(self.content)} bytes)"
 
 
+def describe_cost(cost: Money) -> str:
+    """Return a label's cost for the timeline. Zero means that the carrier gave no price."""
+    return f"costs {format_money(cost)}" if cost.amount else "cost unknown"
+
+
 def needs_customs(origin: Address, destination: Address) -> bool:
     """Return whether a parcel between these addresses needs a customs declaration."""
     return _customs_area(origin) != _customs_area(destination)
 
 
 def _customs_area(address: Address) -> str:
+    postal_code = (address.postal_code or "").strip().upper()
+    for prefix, territory in _TERRITORIES.get(address.country, {}).items():
+        if postal_code.startswith(prefix):
+            return territory
     for prefix in _SPECIAL_POSTAL_CODES.get(address.country, ()):
-        if (address.postal_code or "").startswith(prefix):
+        if postal_code.startswith(prefix):
             return f"{address.country}-{prefix}"
     return "EU" if address.country in _EU_CUSTOMS_UNION.split() else address.country

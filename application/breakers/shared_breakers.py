@@ -49,6 +49,7 @@ from orderwright.application.concurrency.randomness import default_rng
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
+    InsufficientFunds,
     KeyExpired,
     OutcomeUnknown,
     RateLimited,
@@ -372,11 +373,11 @@ def _is_failure(error: Exception | None) -> bool:
 
 
 def _is_inconclusive(error: Exception | None) -> bool:
-    """Return whether the error is no sign of an outage: a rate limit, a replayed response or an unconfirmed email.
+    """Return whether the error is no sign of an outage, such as a rate limit, an empty wallet or a replayed response.
 
     Treating an unconfirmed email as an outage would reset the job's attempt count and send more copies of the email.
     """
-    return isinstance(error, RateLimited) or (
+    return isinstance(error, (RateLimited, InsufficientFunds)) or (
         isinstance(error, OutcomeUnknown) and (error.remembered or error.may_duplicate)
     )
 

@@ -1,5 +1,7 @@
 """Check that a shipping carrier integration buys labels, refunds labels and tracks parcels correctly."""
 
+from collections.abc import Callable
+
 from msgspec.structs import replace
 
 from orderwright.application.conformance.check import Check
@@ -123,6 +125,20 @@ def _check_unknown_parcel(runner: CheckRunner) -> None:
     except (Poison, Transient):
         return
     raise CheckFailed("an error, because the tracking number does not exist", status)
+
+
+def allowed_rates_check(unmatched_rates: Callable[[BuyLabel], tuple[list[str], list[str]]]) -> Check:
+    """Build the check for a carrier that chooses among allowed rates.
+
+    An unmatched entry does not fail the check, because its service may exist only on other routes.
+    """
+
+    def run(runner: CheckRunner) -> None:
+        unmatched, offered = unmatched_rates(_label_request(runner))
+        if unmatched:
+            raise CheckSkipped(f"the test parcel got no rate for {', '.join(unmatched)}; offered: {', '.join(offered)}")
+
+    return Check("Each allowed carrier or service matches a rate", run)
 
 
 CARRIER = (

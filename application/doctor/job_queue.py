@@ -45,6 +45,13 @@ def _backlog(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator
     if jobs.oldest_due_s > MAX_OVERDUE_S:
         why = f"the oldest job has been due for {jobs.oldest_due_s:.0f} s"
         yield Finding(check="oldest run", state="warn", why=why, fix="start a worker with `orderwright worker`")
+    if jobs.unfunded:
+        yield Finding(
+            check="carrier wallet",
+            state="fail",
+            why=f"the wallet at the label provider has insufficient funds; labels waiting: {jobs.unfunded}",
+            fix="add funds to the wallet; the workers then buy the labels within minutes",
+        )
     if jobs.orphans:
         why = f"{jobs.orphans} jobs are claimed by workers that are no longer running"
         yield Finding(

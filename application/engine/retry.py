@@ -7,7 +7,7 @@ together. If an external service sends a Retry-After value, the job waits at lea
 A failure does not count toward the job's retry limit in these cases:
 
 - The service was unreachable.
-- The service rejected the call because of a rate limit.
+- The service rejected the call because of a rate limit or insufficient funds.
 - The worker is already retrying too many calls to the service, and therefore postpones this retry.
 - The service's circuit breaker has tripped, and calls for other orders are failing too.
 """
@@ -23,6 +23,7 @@ from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
     Incident,
+    InsufficientFunds,
     KeyExpired,
     OrderwrightError,
     OutcomeUnknown,
@@ -131,7 +132,7 @@ class RetryDecider:
         """Return when to retry the job, or `GiveUp` if it needs an operator."""
         if isinstance(error, (Poison, CommandRefused)):
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
-        if isinstance(error, (BreakerOpen, RateLimited, StepPaused)):
+        if isinstance(error, (BreakerOpen, InsufficientFunds, RateLimited, StepPaused)):
             return self._postpone(error, job)
         if isinstance(error, OutcomeUnknown) and error.may_duplicate:
             return self._repeat_once(error, job, now)
@@ -158,7 +159,7 @@ class RetryDecider:
             return GiveUp(reason=_describe(error), unknown=True)
         return Retry(due_in=policy.wait(1, self.random), keep_attempt=True, unknown=True, reason=_describe(error))
 
-    def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, job: Job) -> Retry:
+    def _postpone(self, error: BreakerOpen | InsufficientFunds | RateLimited | StepPaused, job: Job) -> Retry:
         """Delay the job without counting an attempt: nothing was executed, and the cause is not specific to it."""
         if isinstance(error, BreakerOpen):
             wait, parked_on = timedelta(0), error.dependency

@@ -39,7 +39,7 @@ class ServerInfo(NamedTuple):
 
 
 class JobCounts(NamedTuple):
-    """Job queue counts. `orphans` are running jobs whose worker is gone."""
+    """Job queue counts. `orphans` are running jobs whose worker is gone. `unfunded` jobs wait for funds."""
 
     due: int
     later: int
@@ -47,6 +47,7 @@ class JobCounts(NamedTuple):
     dead: int
     orphans: int
     oldest_due_s: float
+    unfunded: int = 0
 
 
 class AllocationBacklog(NamedTuple):

@@ -21,6 +21,16 @@ _Country = Annotated[str, AfterValidator(_validate_country)]
 _Text = Annotated[str, Field(min_length=1, max_length=200)]
 
 
+class TaxIdSettings(BaseModel):
+    """A tax number for customs declarations, and the country that issued it."""
+
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    type: _Text
+    number: _Text
+    country: _Country
+
+
 class SenderSettings(BaseModel):
     """The sender on a warehouse's labels."""
 
@@ -36,10 +46,12 @@ class SenderSettings(BaseModel):
     street2: _Text | None = None
     phone: str = ""
     email: str = ""
+    tax_ids: tuple[TaxIdSettings, ...] = ()
+    export_exemption: str = ""
 
     def address(self) -> Address:
         """Return the postal address."""
-        return Address(**self.model_dump(exclude={"phone", "email"}))
+        return Address(**self.model_dump(exclude={"phone", "email", "tax_ids", "export_exemption"}))
 
 
 class ProductSettings(BaseModel):

@@ -70,6 +70,7 @@ _EXPECTED_FORMATS = {
     "warehouse_service": "manual, an http(s):// URL or package.module:factory",
     "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
+    "easypost_label_size": "a size in inches, such as 4x6",
     "hs_code": "6, 8 or 10 digits, such as 691200",
     "projections": "module:Class, such as shop.reports:DailyRevenue",
     "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
@@ -238,6 +239,17 @@ class Settings(BaseModel):
     )
     easypost_express_rates: tuple[str, ...] = Field(
         (), description="shipping rates allowed for express orders; defaults to all that arrive within two days"
+    )
+    easypost_max_price: Annotated[int, Field(ge=1, le=10**12)] | None = Field(
+        None,
+        description="highest price of a label, in minor units of the rate's currency; the default depends on the "
+        "currency and the value of the goods",
+    )
+    easypost_rate_wait_s: Annotated[float, Field(ge=0, le=86_400)] = Field(
+        3600.0, description="how long a label without an acceptable rate waits for carriers that failed to quote"
+    )
+    easypost_label_size: Annotated[str, Field(pattern=r"^([0-9.]{1,5}[xX][0-9.]{1,5})?$")] = Field(
+        "4x6", description="size of outbound labels in inches; empty for the carrier's default"
     )
     easypost_label_format: Literal["PNG", "PDF", "ZPL"] = Field("PNG", description="file format of labels")
     easypost_timeout_s: CallSeconds = Field(30.0, description="timeout of one request to EasyPost")

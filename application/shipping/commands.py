@@ -276,9 +276,9 @@ class RecordDelivery(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class SetParcelDetails(_WarehouseReport):
-    """Set the weight, size or customs data for a parcel's shipping label.
+    """Set the weight, size, customs data or service for a parcel's shipping label.
 
-    If the order is on hold because this data was missing, the hold is released.
+    If the order is on hold because the parcel got no label, the hold is released.
 
     Args:
         order_id: The shop's order ID.
@@ -286,6 +286,8 @@ class SetParcelDetails(_WarehouseReport):
         weight_g: The weight in grams, including the packaging.
         size_cm: The length, width and height in centimeters.
         customs: The customs data of order lines.
+        service: The service to buy at any price, as `Carrier:Service`, such as `USPS:Priority`.
+        export_exemption: The US export filing exemption or number, such as `NOEEI 30.37(a)`.
     """
 
     operation = "parcel-details"
@@ -294,10 +296,17 @@ class SetParcelDetails(_WarehouseReport):
     weight_g: int | None = None
     size_cm: Size | None = None
     customs: Sequence[CustomsEntry] = ()
+    service: str = ""
+    export_exemption: str = ""
 
     def validate(self) -> dict[str, object]:
-        if self.weight_g is None and self.size_cm is None and not self.customs:
-            raise CommandRefused("there is nothing to change; enter a weight, a size or customs data for the parcel")
+        if (
+            self.weight_g is None
+            and self.size_cm is None
+            and not (self.customs or self.service or self.export_exemption)
+        ):
+            raise CommandRefused("there is nothing to change; enter a weight, a size, customs data or a service")
+        self._validate_texts()
         if self.weight_g is not None and positive(self.weight_g, "weight_g") > 10**7:
             raise CommandRefused(f"must be at most 10,000,000, not {self.weight_g}", field="weight_g")
         size = None if self.size_cm is None else tuple(self.size_cm)
@@ -318,13 +327,27 @@ class SetParcelDetails(_WarehouseReport):
                 )
         return {**super().validate(), "size_cm": size, "customs": tuple(self.customs)}
 
+    def _validate_texts(self) -> None:
+        for name, pattern, form in (
+            ("service", r"([\w.&+-][\w .&+-]{0,99}:[ -~]{1,100})?", "Carrier:Service, such as USPS:Priority"),
+            ("export_exemption", r"([!-~][ -~]{0,49})?", "at most 50 characters, such as NOEEI 30.37(a)"),
+        ):
+            if not isinstance(text := getattr(self, name), str) or not re.fullmatch(pattern, text):
+                raise CommandRefused(f"must be {form}", field=name)
+
     def stock_streams(self, _view: OrderView) -> set[str]:
         return set()
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number, by, at = self._number(view), context.actor, context.now
         details = fulfillments.SetDetails(
-            weight_g=self.weight_g or 0, size_cm=self.size_cm, customs=tuple(self.customs), by=by, at=at
+            weight_g=self.weight_g or 0,
+            size_cm=self.size_cm,
+            customs=tuple(self.customs),
+            service=self.service,
+            export_exemption=self.export_exemption,
+            by=by,
+            at=at,
         )
         changes = on_fulfillment(view, number, details)
         others = [parcel for other, parcel in view.fulfillments.items() if other != number]
@@ -340,5 +363,7 @@ class SetParcelDetails(_WarehouseReport):
             self.weight_g in {None, event.weight_g}
             and self.size_cm in {None, event.size_cm}
             and set(self.customs) <= set(event.customs)
+            and self.service in {"", event.service}
+            and self.export_exemption in {"", event.export_exemption}
             for event in earlier.find(fulfillments.ParcelDetailsSet, self._stream(earlier.before))
         )

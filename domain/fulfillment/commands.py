@@ -53,6 +53,8 @@ class SetDetails(Struct, frozen=True, kw_only=True):
     customs: tuple[CustomsEntry, ...]
     by: str
     at: datetime
+    service: str = ""
+    export_exemption: str = ""
 
 
 class RecordLabelRefused(Struct, frozen=True, kw_only=True):

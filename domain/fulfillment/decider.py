@@ -175,7 +175,9 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
     before = (earlier.weight_g, earlier.size_cm, earlier.customs) if earlier else (0, None, ())
     weight_g, size_cm = command.weight_g or before[0], command.size_cm or before[1]
     customs = tuple({entry.line: entry for entry in (*before[2], *command.customs)}.values())
-    if (weight_g, size_cm, customs) == before:
+    texts = (earlier.service, earlier.export_exemption) if earlier else ("", "")
+    service, exemption = command.service or texts[0], command.export_exemption or texts[1]
+    if (weight_g, size_cm, customs) == before and (service, exemption) == texts:
         return []
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
@@ -188,7 +190,17 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
         )
     if unknown := {entry.line for entry in command.customs} - {units.line for units in fulfillment.units}:
         raise CommandRefused(f"the parcel does not contain order line {min(unknown)}", field="customs")
-    return [ParcelDetailsSet(weight_g=weight_g, size_cm=size_cm, customs=customs, by=command.by, at=command.at)]
+    return [
+        ParcelDetailsSet(
+            weight_g=weight_g,
+            size_cm=size_cm,
+            customs=customs,
+            service=service,
+            export_exemption=exemption,
+            by=command.by,
+            at=command.at,
+        )
+    ]
 
 
 def _record_hand_over(

@@ -9,8 +9,7 @@ from typing import Literal
 
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_origin, format_time, format_units
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.shipping import CustomsEntry, Size
+from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
 from orderwright.domain.values import Money, Units
 
 COLLECTED = "collected"
@@ -87,7 +86,7 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     voidable: bool = False
 
     def summary(self) -> str:
-        return f"{self.carrier} {self.tracking}, costs {format_money(self.cost)}" if self.followed else "manual label"
+        return f"{self.carrier} {self.tracking}, {describe_cost(self.cost)}" if self.followed else "manual label"
 
 
 class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
@@ -111,21 +110,25 @@ class LabelVoided(TimelineEvent, frozen=True, kw_only=True):
         return f"label {self.tracking} was voided at the provider"
 
 
-class ParcelDetailsSet(TimelineEvent, frozen=True, kw_only=True):
+class ParcelDetailsSet(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An operator entered data for the parcel's next label. The event includes all values entered so far."""
+
+    SCHEMA = 2
 
     weight_g: int
     size_cm: Size | None
     customs: tuple[CustomsEntry, ...]
     by: str
     at: datetime
+    service: str = ""
+    export_exemption: str = ""
 
     def summary(self) -> str:
         parts = [f"{self.weight_g} g"] if self.weight_g else []
         if self.size_cm:
             parts.append(" x ".join(f"{side:g}" for side in self.size_cm) + " cm")
         parts += [f"line {entry.line}: HS {entry.hs_code} from {entry.origin_country}" for entry in self.customs]
-        return ", ".join(parts)
+        return ", ".join(filter(None, [*parts, self.service, self.export_exemption]))
 
 
 class PickStarted(TimelineEvent, frozen=True, kw_only=True):

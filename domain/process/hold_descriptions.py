@@ -35,6 +35,14 @@ def hold_cause(view: OrderView, reason: HoldReason) -> str:  # noqa: PLR0911 - o
         return dict(view.order.rule_holds).get(view.order.holds[reason].ordinal, "")
     if reason is HoldReason.RECOVERY:
         return "; ".join(view.process.recovery.doubts)
+    if reason is HoldReason.INCORRECT_ADDRESS:
+        return "; ".join(
+            f"the carrier refused the label of parcel {number} ({parcel.label_error})"
+            for number, parcel in view.fulfillments.items()
+            if parcel.label_error
+            and not parcel.label_error.startswith((MISSING_DATA, LABEL_UNAVAILABLE))
+            and not (parcel.stood_down or parcel.handed_over)
+        )
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
@@ -53,7 +61,7 @@ def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:  #
             parcel.voided and not (parcel.handed_over or parcel.stood_down) for parcel in view.fulfillments.values()
         ):
             return "Release the order to buy a new label, or report the parcel as shipped with another one.", *release
-        action = "Enter the parcel's details with `parcels set-details`, or fix the settings and release the order."
+        action = "Enter the parcel's details or service with `parcels set-details`, or fix the settings and release the order."
         return action, *release
     if unpaid := funding(view, value).unpaid:
         action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."

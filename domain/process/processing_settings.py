@@ -15,6 +15,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     """Settings used by the process manager and the steps.
 
     - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
+    - `label_keys_expire`: whether `key_window` also applies to label purchases.
     - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
       is a margin for latency and clock skew.
     - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
@@ -38,6 +39,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     consolidation_window: timedelta = timedelta(0)
     payment_answer: timedelta = timedelta(days=3)
     key_window: timedelta = timedelta(hours=24)
+    label_keys_expire: bool = True
     authorization_life: timedelta = timedelta(days=7)
     authorization_margin: timedelta = timedelta(hours=1)
     hold_rule: Callable[[Order], str | None] | None = None

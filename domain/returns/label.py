@@ -7,7 +7,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.money_formatting import format_money
+from orderwright.domain.shipping import describe_cost
 from orderwright.domain.values import Money
 
 
@@ -50,7 +50,7 @@ class ReturnLabelPurchased(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"label for return {self.number}: {self.carrier} {self.tracking}, costs {format_money(self.cost)}"
+        return f"label for return {self.number}: {self.carrier} {self.tracking}, {describe_cost(self.cost)}"
 
 
 class ReturnLabelRefunded(TimelineEvent, frozen=True, kw_only=True):

@@ -111,6 +111,7 @@ def policy(settings: Settings) -> Policy:
     """Build the process manager's timeouts and business rules."""
     payments = providers.payment_features(settings)
     return Policy(
+        label_keys_expire=not ((carrier := providers.selected("carrier", settings)) and carrier.keeps_label_keys),
         key_window=timedelta(seconds=min(settings.gateway_key_window_s, payments.key_window_s)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
         consolidation_window=timedelta(seconds=settings.consolidation_window_s),

@@ -63,6 +63,7 @@ def check(  # noqa: PLR0913 - one parameter per option
     The service must report test mode, unless you pass --sandbox. Exits with code 1 if a check fails.
     """
     from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
+    from orderwright.application.conformance.carrier import allowed_rates_check
     from orderwright.application.conformance.service_assertions import TEST_ADDRESS
 
     if service:
@@ -85,8 +86,11 @@ def check(  # noqa: PLR0913 - one parameter per option
             ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic
             timeout_s=timeout,
         )
+        checks = list(CHECKS[name])
+        if name == "carrier" and hasattr(gateway.carrier, "unmatched_rates"):
+            checks.append(allowed_rates_check(gateway.unmatched_rates))
         states: set[str] = set()
-        results = _collect_states(run_checks(CHECKS[name], runner), states)
+        results = _collect_states(run_checks(checks, runner), states)
         if cli.output_format == "table":
             _print_results(results)
         else:

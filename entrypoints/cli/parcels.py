@@ -128,10 +128,16 @@ def set_details(  # noqa: PLR0913 - one parameter per option
             "to declare a value of 500 minor currency units (such as cents) per item"
         ),
     ] = None,
+    service: Annotated[
+        str, typer.Option(help="the service to buy at any price, as CARRIER:SERVICE, such as USPS:Priority")
+    ] = "",
+    export_exemption: Annotated[
+        str, typer.Option(help="the US export filing exemption or number, such as 'NOEEI 30.37(a)'")
+    ] = "",
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Enter a parcel's weight, size or customs data. The command also releases a hold caused by the missing data."""
+    """Enter a parcel's weight, size, customs data or service. The command also releases the hold SHIPPING_LABEL."""
     from orderwright.application.shipping.commands import SetParcelDetails
     from orderwright.domain.shipping import CustomsEntry
 
@@ -143,7 +149,15 @@ def set_details(  # noqa: PLR0913 - one parameter per option
         entries.append(
             CustomsEntry(line=int(line), hs_code=hs_code, origin_country=origin.upper(), unit_value=int(value))
         )
-    request = SetParcelDetails(checked_id(order_id), parcel=parcel, weight_g=weight_g, size_cm=size_cm, customs=entries)
+    request = SetParcelDetails(
+        checked_id(order_id),
+        parcel=parcel,
+        weight_g=weight_g,
+        size_cm=size_cm,
+        customs=entries,
+        service=service,
+        export_exemption=export_exemption,
+    )
     return execute(cli, request, key=key, dry_run=dry_run)
 
 

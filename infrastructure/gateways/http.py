@@ -193,6 +193,10 @@ def _label_body(request: outside.BuyLabel) -> requests.BuyLabel:
                 for item in request.items
             ],
         )
+        if request.chosen_service:
+            body["shipment"]["chosen_service"] = request.chosen_service
+        if request.export_exemption:
+            body["shipment"]["export_exemption"] = request.export_exemption
     return body
 
 

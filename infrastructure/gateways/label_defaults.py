@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from orderwright.application.settings.shipping_label_settings import ProductSettings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.outside import BuyLabel
-from orderwright.domain.shipping import ParcelItem, ShipFrom
+from orderwright.domain.shipping import ParcelItem, ShipFrom, TaxId
 
 
 class LabelDefaults:
@@ -18,7 +18,13 @@ class LabelDefaults:
         self._settings = settings
         self._default = settings.products.get("*", ProductSettings())
         self._senders = {
-            warehouse: ShipFrom(address=sender.address(), phone=sender.phone, email=sender.email)
+            warehouse: ShipFrom(
+                address=sender.address(),
+                phone=sender.phone,
+                email=sender.email,
+                tax_ids=tuple(TaxId(**tax_id.model_dump()) for tax_id in sender.tax_ids),
+                export_exemption=sender.export_exemption,
+            )
             for warehouse, sender in settings.ship_from.items()
         }
 

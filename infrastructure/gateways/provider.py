@@ -98,6 +98,7 @@ class Provider(Struct, frozen=True, kw_only=True):
     - `check`: runs after `mode` in a health check, and returns or raises any further problem.
     - `max_concurrency`: the ceiling for adaptive concurrency. Set it only if the adapter uses `ConnectionPool`.
     - `call_limit`: replaces the worker's general limits, for a provider that replies slowly.
+    - `keeps_label_keys`: whether a label purchase can be repeated safely at any age, because its key never expires.
     - `alert_mailer`: builds the sender of alerts to staff, for an email provider that can send them.
     """
 
@@ -109,6 +110,7 @@ class Provider(Struct, frozen=True, kw_only=True):
     check: Callable[[AdapterContext], str | None] = lambda _context: None
     max_concurrency: int | None = None
     call_limit: Callable[[Settings], CallLimit] | None = None
+    keeps_label_keys: bool = False
     payments: PaymentFeatures = PaymentFeatures()
     webhooks: ProviderWebhooks | None = None
     alert_mailer: "Callable[[AdapterContext], AlertMailer] | None" = None

@@ -102,6 +102,8 @@ class Shipment(TypedDict):
     weight_g: Annotated[int | None, Field(description="Weight including the packaging")]
     size_cm: Annotated[list[float] | None, Field(description="Length, width and height")]
     needs_customs: bool
+    chosen_service: NotRequired[Annotated[str, Field(description="Service that staff chose, as Carrier:Service")]]
+    export_exemption: NotRequired[Annotated[str, Field(description="US export filing exemption that staff entered")]]
     items: list[ParcelItem]
 
 

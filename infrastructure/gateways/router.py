@@ -131,6 +131,15 @@ class GatewayRouter:
             case _:
                 assert_never(request)
 
+    def unmatched_rates(self, request: BuyLabel) -> tuple[list[str], list[str]]:
+        """Return the allowed rates that the carrier does not offer for the parcel, and those that it offers."""
+        if (unmatched := getattr(self.carrier, "unmatched_rates", None)) is None:
+            return [], []
+        result: tuple[list[str], list[str]] = unmatched(
+            self.label_defaults(request) if self.label_defaults else request
+        )
+        return result
+
     def close(self) -> None:
         for close in self.close_callbacks:
             close()

@@ -37,7 +37,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "infrastructure/gateways/easypost/carrier.py",
             "        recorded = self.shipments.bind(",
-            "        shipment = self._buy(shipment, request.service)\n        recorded = self.shipments.bind(",
+            "        shipment = self._buy(shipment, request)\n        recorded = self.shipments.bind(",
         ),
     ),
     _mutant(

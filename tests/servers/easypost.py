@@ -8,11 +8,12 @@ from base64 import b64decode, b64encode
 from collections import defaultdict
 from contextlib import suppress
 from copy import deepcopy
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
+from uuid import uuid4
 
 Json = dict[str, Any]
 RECORDED: Json = json.loads((Path(__file__).parent / "easypost_recordings/responses.json").read_bytes())
@@ -26,15 +27,31 @@ def error(status: int, code: str, message: str = "The request failed.") -> tuple
     return status, {"error": {"code": code, "message": message, "errors": []}}
 
 
+def ago(**age: float) -> str:
+    return f"{datetime.now(UTC) - timedelta(**age):%Y-%m-%dT%H:%M:%SZ}"
+
+
 def _now() -> str:
-    return f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    return ago()
+
+
+def _is_international(shipment: Json) -> bool:
+    """EasyPost counts Puerto Rico and the US Virgin Islands as other countries."""
+    sender, recipient = (
+        (address["country"], address["country"] == "US" and "006" <= address.get("zip", "")[:3] <= "009")
+        for address in (shipment["from_address"], shipment["to_address"])
+    )
+    return sender != recipient
 
 
 class FakeEasyPost:
     """One account.
 
-    `faults` holds a queue per operation (create, buy, refund, get, download). An entry is one of `FAULTS`, a response,
+    `faults` holds a queue per operation (create, rerate, buy, refund, get, download). An entry is one of `FAULTS`, a response,
     or a function to call after the operation and before its response. With `auto_deliver`, new labels are delivered.
+
+    A carrier in `rate_errors` is left out of a successful reply, with its message in `messages`. A carrier in
+    `refusals` quotes, but rejects the purchase with its error code. Only purchases need `has_funds`.
     """
 
     def __init__(self) -> None:
@@ -42,6 +59,10 @@ class FakeEasyPost:
         self.faults: dict[str, list[Any]] = defaultdict(list)
         self.refund_status = "submitted"
         self.auto_deliver = False
+        self.rates: list[Json] = deepcopy(RECORDED["created"]["rates"])
+        self.rate_errors: dict[str, str] = {}
+        self.refusals: dict[str, str] = {}
+        self.has_funds = True
         self._lock = threading.Lock()
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (_Handler,), {"account": self}))
         self._server.socket.listen(128)
@@ -63,6 +84,12 @@ class FakeEasyPost:
             "products": json.dumps({"*": {"weight_g": 100, "hs_code": "691200", "origin_country": "PT"}}),
         }
 
+    def offer(self, name: str, price: str, currency: str = "USD") -> None:
+        """Add the service `Carrier:Service` to future quotes."""
+        carrier, service = name.split(":")
+        rate = {"carrier": carrier, "service": service, "rate": price, "currency": currency}
+        self.rates.append({**RECORDED["created"]["rates"][0], **rate})
+
     def bought(self) -> list[Json]:
         return [shipment for shipment in list(self.shipments.values()) if shipment["postage_label"]]
 
@@ -70,11 +97,11 @@ class FakeEasyPost:
         """Request a refund, as a person does in the dashboard."""
         shipment["refund_status"] = self.refund_status
 
-    def scan(self, shipment: Json, status: str) -> tuple[bytes, dict[str, str]]:
+    def scan(self, shipment: Json, status: str, days_ago: float = 0) -> tuple[bytes, dict[str, str]]:
         """Record a carrier scan, and return the body and headers of its webhook."""
         tracker = shipment["tracker"]
         scans = tracker["tracking_details"]
-        scans.append({**RECORDED["tracker"]["tracking_details"][0], "status": status, "datetime": _now()})
+        scans.append({**RECORDED["tracker"]["tracking_details"][0], "status": status, "datetime": ago(days=days_ago)})
         shipment["status"] = tracker["status"] = status
         event_id = f"evt_{shipment['tracking_code']}_{len(scans)}"
         body = json.dumps({"id": event_id, "object": "Event", "description": "tracker.updated", "result": tracker})
@@ -117,9 +144,14 @@ class FakeEasyPost:
                 return 200, self.shipments[name]
             case "POST", "v2", "shipments", name, "buy" | "refund" as action if name in self.shipments:
                 return self._buy(self.shipments[name], body) if action == "buy" else self._refund(self.shipments[name])
+            case "POST", "v2", "shipments", name, "rerate" if name in self.shipments:
+                return 200, {"rates": self._rate(self.shipments[name])}
             case "GET", "v2", "trackers":
                 codes = query.get("tracking_code")
-                trackers = [item["tracker"] for item in self.bought() if not codes or item["tracking_code"] in codes]
+                start = query.get("start_datetime", [ago(days=30)])[0]  # the list covers one month by default
+                end = query.get("end_datetime", [f"{datetime.fromisoformat(start) + timedelta(days=31):%FT%TZ}"])[0]
+                listed = [item for item in reversed(self.bought()) if start <= item["created_at"] <= end]
+                trackers = [item["tracker"] for item in listed if not codes or item["tracking_code"] in codes]
                 return 200, {"trackers": trackers[: int(query.get("page_size", ["20"])[0])], "has_more": False}
             case "GET", "files", name if name in self.shipments:
                 return 200, PNG
@@ -140,19 +172,32 @@ class FakeEasyPost:
         name = f"shp_{len(self.shipments) + 1:032}"
         shipment = self.shipments[name] = {**deepcopy(RECORDED["created"]), "reference": None, **fields, "id": name}
         shipment["created_at"] = _now()
-        for index, rate in enumerate(shipment["rates"]):
-            rate.update(id=f"rate_{index}{name[5:]}", shipment_id=name)
+        shipment["messages"] = [
+            {"carrier": carrier, "type": "rate_error", "message": text} for carrier, text in self.rate_errors.items()
+        ]
+        self._rate(shipment)
         if shipment["is_return"]:
             shipment.update(to_address=fields["from_address"], from_address=fields["to_address"])
         return 201, shipment
+
+    def _rate(self, shipment: Json) -> list[Json]:
+        shipment["rates"] = [
+            {**rate, "id": f"rate_{uuid4().hex}", "shipment_id": shipment["id"]}
+            for rate in self.rates
+            if rate["carrier"] not in self.rate_errors
+        ]
+        return list(shipment["rates"])
 
     def _buy(self, shipment: Json, body: Json) -> tuple[int, Json]:
         if shipment["postage_label"]:
             return error(422, "SHIPMENT.POSTAGE.EXISTS")
         rate = next((rate for rate in shipment["rates"] if rate["id"] == body["rate"]["id"]), None)
-        abroad = shipment["to_address"]["country"] != shipment["from_address"]["country"]
-        if rate is None or (abroad and not shipment["customs_info"]):
+        if rate is None or (_is_international(shipment) and not shipment["customs_info"]):
             return error(422, "SHIPMENT.POSTAGE.FAILURE")
+        if not self.has_funds:
+            return error(402, "PAYMENT_REQUIRED")
+        if code := self.refusals.get(rate["carrier"]):
+            return error(422, code)
         recorded, name = deepcopy(RECORDED["bought"]), shipment["id"]
         tracking = f"9400{name[-18:]}"
         shipment.update(

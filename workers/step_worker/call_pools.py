@@ -16,7 +16,7 @@ from msgspec import Struct
 from orderwright.application.concurrency.greenlets import GreenletScheduler
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.ports.health_queries import LimitCause
-from orderwright.domain.errors import CommandRefused, Poison, RateLimited
+from orderwright.domain.errors import CommandRefused, InsufficientFunds, Poison, RateLimited
 from orderwright.domain.outside import Answer
 from orderwright.workers.step_worker.adaptive_limit import MAX_PAUSE_S, AdaptiveLimit
 
@@ -258,7 +258,7 @@ class ConcurrencyControl:
                 self._limit.record_success(
                     self._now(), operation, elapsed_s, demand=demand, local_delay_s=local_delay_s
                 )
-            elif not isinstance(response, (Poison, CommandRefused)):  # these concern one request, not the load
+            elif not isinstance(response, (Poison, CommandRefused, InsufficientFunds)):  # not caused by the load
                 self._limit.record_failure(self._now())
             self._resize_pool()
 

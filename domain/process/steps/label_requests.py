@@ -58,6 +58,9 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
         weight_g=weight_g,
         size_cm=size_cm,
         is_return=is_return,
+        chosen_service=details.service if details else "",
+        export_exemption=details.export_exemption if details else "",
+        declare_customs=any(item.line in customs for item in units) or bool(details and details.export_exemption),
     )
 
 

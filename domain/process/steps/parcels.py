@@ -47,7 +47,8 @@ def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
         units=parcel.units,
         details=parcel.details,
     )
-    return external_call(changes, request, _pending_since(view, key), context)
+    since = _pending_since(view, key) if context.policy.label_keys_expire else None
+    return external_call(changes, request, since, context)
 
 
 def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:

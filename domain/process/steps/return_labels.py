@@ -35,7 +35,8 @@ def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepRe
             address=call.address,
             is_return=True,
         )
-    return external_call(() if label.open else _record(view, call), request, call.at, context)
+    since = call.at if label.purchased or context.policy.label_keys_expire else None
+    return external_call(() if label.open else _record(view, call), request, since, context)
 
 
 def conclude_return_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:

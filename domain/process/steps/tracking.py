@@ -49,6 +49,7 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
         raise unexpected_response(key, response)
     if is_label_check(key.ordinal):
         return _conclude_label_check(view, key, response, context)
+    at = max(response.at, view.fulfillments[key.part].left_at or response.at)  # no outcome precedes the hand-over
     match response.status:
         case "voided":  # the carrier may still deliver the parcel
             changes = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
@@ -57,11 +58,9 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
             since = min(response.at, view.fulfillments[key.part].left_at or response.at)
             return StepResult(again_after=response.poll_after or tracking_interval(context.now - since))
         case "delivered":
-            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=response.at)))
+            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=at)))
         case fate:
-            return StepResult(
-                changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=response.at))
-            )
+            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
 
 
 def tracking_interval(in_transit: timedelta) -> timedelta:

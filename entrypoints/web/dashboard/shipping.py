@@ -193,6 +193,8 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
         parcel=number,
         weight_g=_optional_number(form, "weight_g"),
         size_cm=(float(size[1]), float(size[2]), float(size[3])) if size else None,
+        service=form.get("service", ""),
+        export_exemption=form.get("export_exemption", ""),
         customs=[
             CustomsEntry(
                 line=line,

@@ -5,19 +5,19 @@ creates a Shipment at no cost and saves its ID in Orderwright's database. A retr
 therefore cannot buy a second label.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from urllib.parse import quote
+from urllib.parse import urlencode
 
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
 from orderwright.infrastructure.gateways.easypost.client import Client, Rejected
 from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker, units_in
-from orderwright.infrastructure.gateways.easypost.objects import Shipment, TrackerList
-from orderwright.infrastructure.gateways.easypost.rates import choose_rate
+from orderwright.infrastructure.gateways.easypost.objects import RateList, Shipment, TrackerList
+from orderwright.infrastructure.gateways.easypost.rates import RateRules
 from orderwright.infrastructure.gateways.easypost.shipment_body import REFERENCE_KEY_LENGTH, reference, shipment_body
 from orderwright.infrastructure.gateways.easypost.tracking import parcel_status
 
@@ -36,23 +36,36 @@ def _database_errors() -> Iterator[None]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EasyPostCarrier:
-    """Implements `Carrier`, `ReturnLabelCarrier` and `LabelHistory`. `allowed_rates` is keyed by service level."""
+    """Implements `Carrier`, `ReturnLabelCarrier` and `LabelHistory`."""
 
     client: Client
     shipments: CarrierShipments
     linker: ShipmentLinker
-    allowed_rates: Mapping[str, Sequence[str]]
+    rates: RateRules
     label_format: str
+    label_size: str
     poll_interval: timedelta
 
     @_database_errors()
-    def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused:
-        shipment = self._recorded_shipment(request) or self._create_shipment(request)
+    def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
+        recorded = self._recorded_shipment(request)
+        shipment: Shipment | outside.Refused | outside.Pending
+        shipment = self._rerate_if_waiting(recorded, request) if recorded else self._create_shipment(request)
         if isinstance(shipment, Shipment) and not shipment.postage_label:
-            shipment = self._buy(shipment, request.service)
+            shipment = self._buy(shipment, request)
         return self._label(request.key, shipment) if isinstance(shipment, Shipment) else shipment
 
     buy_return_label = buy_label
+
+    def unmatched_rates(self, request: outside.BuyLabel) -> tuple[list[str], list[str]]:
+        """Rate a parcel without buying. Return the allowed entries that match no rate, and the offered services."""
+        shipment = self._create_shipment(request)
+        rates = shipment.rates if isinstance(shipment, Shipment) else []
+        offered = {name.casefold() for rate in rates for name in (rate.carrier, rate.name)}
+        entries = {entry for level in self.rates.allowed.values() for entry in level}
+        return sorted(entry for entry in entries if entry.casefold() not in offered), sorted(
+            {rate.name for rate in rates}
+        )
 
     @_database_errors()
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
@@ -135,7 +148,7 @@ class EasyPostCarrier:
         if missing := request.missing_data():
             return missing
         assert request.ship_from is not None  # noqa: S101 - checked by `missing_data`
-        body = shipment_body(request, request.ship_from, self.label_format)
+        body = shipment_body(request, request.ship_from, self.label_format, self.label_size)
         try:
             shipment = self.client.post("/shipments", body, Shipment)
         except Rejected as error:
@@ -143,15 +156,32 @@ class EasyPostCarrier:
         recorded = self.shipments.bind(request.key, shipment.id)  # a concurrent attempt may have been first
         return shipment if recorded == shipment.id else self._get(recorded)
 
-    def _buy(self, shipment: Shipment, level: str) -> Shipment | outside.Refused:
-        rate = choose_rate(shipment, level, self.allowed_rates.get(level, ()))
-        if isinstance(rate, outside.Refused):
-            return rate
+    def _rerate_if_waiting(self, shipment: Shipment, request: outside.BuyLabel) -> Shipment:
+        """Ask the carriers again. Rates are final after the wait, because a purchase may then be in progress."""
+        choice = self.rates.choose(shipment, request, datetime.now(UTC))
+        if shipment.postage_label or not isinstance(choice, outside.Pending):
+            return shipment
         try:
-            return self.client.post(f"/shipments/{shipment.id}/buy", {"rate": {"id": rate.id}}, Shipment)
-        except Rejected as error:
-            current = self._get(shipment.id)  # an earlier attempt may have bought it in the meantime
-            return current if current.postage_label or error.code == "SHIPMENT.POSTAGE.EXISTS" else _refusal(error)
+            rates = self.client.post(f"/shipments/{shipment.id}/rerate", {}, RateList).rates
+        except Rejected:
+            return self._get(shipment.id)
+        return shipment.model_copy(update={"rates": rates})
+
+    def _buy(self, shipment: Shipment, request: outside.BuyLabel) -> Shipment | outside.Refused | outside.Pending:
+        """Try one carrier after another. An unknown outcome raises, so only a definite refusal leads to the next."""
+        rates = self.rates.choose(shipment, request, datetime.now(UTC))
+        if not isinstance(rates, list):
+            return rates
+        refusals = []
+        for rate in rates:
+            try:
+                return self.client.post(f"/shipments/{shipment.id}/buy", {"rate": {"id": rate.id}}, Shipment)
+            except Rejected as error:
+                current = self._get(shipment.id)  # an earlier attempt may have bought it in the meantime
+                if current.postage_label or error.code == "SHIPMENT.POSTAGE.EXISTS":
+                    return current
+                refusals.append(_refusal(error))
+        return refusals[0]
 
     def _label(self, key: str, shipment: Shipment, *, with_file: bool = True) -> outside.LabelBought:
         label, rate, tracking = shipment.postage_label, shipment.selected_rate, shipment.tracking_code
@@ -168,11 +198,22 @@ class EasyPostCarrier:
         )
 
     def _by_tracking(self, tracking: str) -> Shipment | None:
-        shipment_id = self.shipments.by_tracking(tracking)
-        if shipment_id is None:  # an operator entered the number to resolve a dead letter
-            trackers = self.client.get(f"/trackers?tracking_code={quote(tracking, safe='')}", TrackerList).trackers
-            shipment_id = next(filter(None, (tracker.shipment_id for tracker in trackers)), None)
+        shipment_id = self.shipments.by_tracking(tracking) or self._link_by_tracking(tracking)
         return self._get(shipment_id) if shipment_id else None
+
+    def _link_by_tracking(self, tracking: str) -> str | None:
+        """Find and store the shipment of a number that an operator entered to resolve a dead letter."""
+        query = {  # without both dates, the list covers only one month
+            "tracking_code": tracking,
+            "start_datetime": "2020-01-01T00:00:00Z",
+            "end_datetime": f"{datetime.now(UTC) + timedelta(days=1):%Y-%m-%dT%H:%M:%SZ}",
+        }
+        trackers = self.client.get(f"/trackers?{urlencode(query)}", TrackerList).trackers
+        if shipment_id := next(filter(None, (tracker.shipment_id for tracker in trackers)), None):
+            key = self.shipments.key_of(shipment_id) or f":{shipment_id}"  # a key that names no order
+            self.shipments.bind(key, shipment_id)
+            self.shipments.set_tracking(key, tracking)
+        return shipment_id
 
     def _get(self, shipment_id: str) -> Shipment:
         try:

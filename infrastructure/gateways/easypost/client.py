@@ -9,7 +9,7 @@ from uuid import uuid4
 import orjson
 from pydantic import BaseModel, JsonValue, ValidationError
 
-from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.errors import InsufficientFunds, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.shipping import LabelDocument, LabelMediaType
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
@@ -20,6 +20,8 @@ M = TypeVar("M", bound=BaseModel)
 
 _UNDECIDED = ("IN_PROGRESS", "TIMED_OUT", "NO_RESPONSE")
 """Endings of the error codes after which EasyPost may still complete the request."""
+_VERIFICATION_OUTAGES = {"ADDRESS.VERIFY.UNAVAILABLE", "ADDRESS.VERIFY.UPSTREAM_UNAVAILABLE"}
+_FUNDS_RETRY_S = 300.0
 _FILE_TYPES: dict[bytes, LabelMediaType] = {
     b"\x89PNG": "image/png",
     b"%PDF-": "application/pdf",
@@ -85,9 +87,10 @@ def parse(response: HttpResponse, model: type[M], secrets: tuple[bytes, ...] = (
     status = response.status
     if status == 429:
         raise RateLimited("EasyPost's rate limit was exceeded", retry_after_s=retry_after_s(response))
-    if status in {401, 402, 403}:
-        advice = "add funds to the account" if status == 402 else "check easypost_api_key"
-        raise Transient(f"EasyPost returned status {status}: {advice}")
+    if status == 402:
+        raise InsufficientFunds("the EasyPost wallet has insufficient funds", retry_after_s=_FUNDS_RETRY_S)
+    if status in {401, 403}:
+        raise Transient(f"EasyPost returned status {status}: check easypost_api_key")
     try:
         if status in {200, 201}:
             return model.model_validate_json(response.body)
@@ -97,7 +100,7 @@ def parse(response: HttpResponse, model: type[M], secrets: tuple[bytes, ...] = (
         error = ErrorBody.model_validate_json(body).error
     except ValidationError:
         raise OutcomeUnknown(f"EasyPost returned status {status} with an invalid body") from None
-    if status not in {400, 404, 409, 422} or error.code.endswith(_UNDECIDED):
+    if status not in {400, 404, 409, 422} or error.code.endswith(_UNDECIDED) or error.code in _VERIFICATION_OUTAGES:
         raise OutcomeUnknown(f"EasyPost returned status {status} ({error.code})")
     raise Rejected(error.code, flatten([error.message, error.errors]))
 

@@ -30,9 +30,19 @@ class Rate(ApiObject):
         return f"{self.carrier}:{self.service}"
 
     @property
+    def is_nominal(self) -> bool:
+        """Whether the price is a placeholder, from a carrier that bills the account later."""
+        return Decimal(self.rate) <= Decimal("0.01")
+
+    @property
     def cost(self) -> Money:
-        minor_units = Decimal(self.rate).scaleb(EXPONENTS.get(self.currency, 2))
+        """The price, or zero if it is unknown."""
+        minor_units = Decimal(0 if self.is_nominal else self.rate).scaleb(EXPONENTS.get(self.currency, 2))
         return Money(amount=int(minor_units.to_integral_value(ROUND_HALF_UP)), currency=self.currency)
+
+
+class RateList(ApiObject):
+    rates: list[Rate]
 
 
 class PostageLabel(ApiObject):
@@ -67,6 +77,7 @@ class Shipment(ApiObject):
     """`postage_label` is required but nullable, so that an incomplete response does not look like "not bought"."""
 
     id: ObjectId
+    created_at: AwareDatetime
     postage_label: PostageLabel | None
     reference: str | None = None
     rates: list[Rate] = []

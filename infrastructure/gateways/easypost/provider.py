@@ -25,6 +25,7 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
     from orderwright.infrastructure.gateways.easypost.carrier import EasyPostCarrier
     from orderwright.infrastructure.gateways.easypost.client import Client
     from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker
+    from orderwright.infrastructure.gateways.easypost.rates import RateRules
 
     settings = context.settings
     if settings.easypost_api_key is None:
@@ -46,7 +47,12 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
         client=client,
         shipments=shipments,
         linker=ShipmentLinker(client, shipments),
-        allowed_rates={"standard": settings.easypost_standard_rates, "express": settings.easypost_express_rates},
+        rates=RateRules(
+            allowed={"standard": settings.easypost_standard_rates, "express": settings.easypost_express_rates},
+            max_price=settings.easypost_max_price,
+            max_wait=timedelta(seconds=settings.easypost_rate_wait_s),
+        ),
+        label_size=settings.easypost_label_size,
         label_format=settings.easypost_label_format,
         poll_interval=timedelta(seconds=settings.easypost_poll_s),
     )
@@ -80,7 +86,8 @@ EASYPOST = Provider(
     build=_build,
     mode=lambda context: _build(context).client.check(),
     check=_check_sender_addresses,
-    # An operation and its status lookup make up to six requests.
+    keeps_label_keys=True,
+    # An operation and its status lookup make up to six requests, unless a carrier refuses. A timeout is safe to retry.
     call_limit=lambda settings: CallLimit(threads=16, timeout_s=6 * settings.easypost_timeout_s),
     webhooks=ProviderWebhooks(secret_setting="easypost_webhook_secret", source=_webhook_source, reader=_webhook_reader),  # noqa: S106 - a setting's name
 )

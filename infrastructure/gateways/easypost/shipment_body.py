@@ -19,11 +19,16 @@ def reference(request: BuyLabel) -> str:
     return f"{request.key[-REFERENCE_KEY_LENGTH:]} x{request.units}"
 
 
-def shipment_body(request: BuyLabel, sender: ShipFrom, label_format: str) -> dict[str, object]:
+def shipment_body(request: BuyLabel, sender: ShipFrom, label_format: str, label_size: str) -> dict[str, object]:
     """Build the body. For a return label, EasyPost swaps the addresses itself."""
     person = require_decrypted(request.person)
     sides = zip(("length", "width", "height"), request.size_cm or (), strict=False)
-    shipment = {
+    options = {"label_format": label_format}
+    if request.is_return:  # the customer receives the file by email and has no label printer
+        options["label_format"] = "PNG" if label_format == "ZPL" else label_format
+    elif label_size:
+        options["label_size"] = label_size
+    shipment: dict[str, object] = {
         "reference": reference(request),
         "is_return": request.is_return,
         "from_address": _address(sender.address, sender.phone, sender.email),
@@ -32,10 +37,19 @@ def shipment_body(request: BuyLabel, sender: ShipFrom, label_format: str) -> dic
             "weight": _round_up(request.weight_g / _GRAMS_PER_OUNCE),
             **{name: _round_up(cm / _CM_PER_INCH) for name, cm in sides},
         },
-        "options": {"label_format": label_format},
+        "options": options,
     }
-    if request.needs_customs():
+    # Some carriers also ask for customs data within a customs union.
+    is_known = request.items and all(
+        item.hs_code and item.origin_country and item.value.amount for item in request.items
+    )
+    if request.needs_customs() or (is_known and sender.address.country != person.ship_to.country):
         shipment["customs_info"] = _customs_info(request, sender)
+        if sender.tax_ids and not request.is_return:
+            shipment["tax_identifiers"] = [
+                {"entity": "SENDER", "tax_id_type": tax.type, "tax_id": tax.number, "issuing_country": tax.country}
+                for tax in sender.tax_ids
+            ]
     return {"shipment": shipment}
 
 
@@ -84,7 +98,13 @@ def _customs_info(request: BuyLabel, sender: ShipFrom) -> dict[str, object]:
             for item, grams in zip(items, weights, strict=True)
         ],
     }
-    # Claim the US export filing exemption for low values only if the value is known in dollars.
-    if items[0].value.currency == "USD" and sum(item.value.amount for item in items) < _EXPORT_EXEMPTION_CENTS:
-        info["eel_pfc"] = "NOEEI 30.37(a)"
+    if exemption := request.export_exemption or _default_exemption(request, sender):
+        info["eel_pfc"] = exemption
     return info
+
+
+def _default_exemption(request: BuyLabel, sender: ShipFrom) -> str:
+    """Claim the US export filing exemption for low values if the value is known in dollars, or else use the setting."""
+    if request.items[0].value.currency != "USD":
+        return sender.export_exemption
+    return "NOEEI 30.37(a)" if sum(item.value.amount for item in request.items) < _EXPORT_EXEMPTION_CENTS else ""

@@ -12,10 +12,12 @@ _TIME_ZONE_MARGIN = timedelta(days=1)  # carriers may report a scan in local tim
 
 def parcel_status(shipment: Shipment, now: datetime, poll_interval: timedelta) -> ParcelStatus:
     """Return the status. `failure` and `error` do not prove a loss, so such a parcel stays in transit."""
-    tracker = shipment.tracker or Tracker(status="unknown")
+    tracker = _since_purchase(shipment)
     scans = tracker.tracking_details
     at = max((scan.datetime for scan in scans if scan.datetime), default=now)
-    scanned = _is_scanned(shipment, tracker)
+    if shipment.postage_label:
+        at = max(at, shipment.postage_label.created_at)
+    scanned = tracker.status in _WITH_CARRIER or any(scan.datetime and scan.status in _WITH_CARRIER for scan in scans)
     if tracker.status in {"delivered", "return_to_sender"}:
         # A returned parcel is also "delivered" when it reaches the sender.
         returned = "return_to_sender" in {tracker.status, *(scan.status for scan in scans)}
@@ -28,9 +30,17 @@ def parcel_status(shipment: Shipment, now: datetime, poll_interval: timedelta) -
     )
 
 
-def _is_scanned(shipment: Shipment, tracker: Tracker) -> bool:
-    """Return whether the carrier received the parcel. Tracking numbers are reused, so older scans do not count."""
-    times = [scan.datetime for scan in tracker.tracking_details if scan.datetime and scan.status in _WITH_CARRIER]
-    if times and shipment.postage_label:
-        return max(times) >= shipment.postage_label.created_at - _TIME_ZONE_MARGIN
-    return tracker.status in _WITH_CARRIER
+def _since_purchase(shipment: Shipment) -> Tracker:
+    """Return the tracker without scans from before the label. Carriers reuse numbers, and EasyPost their trackers."""
+    tracker = shipment.tracker or Tracker(status="unknown")
+    if not shipment.postage_label:
+        return tracker
+    start = shipment.postage_label.created_at - _TIME_ZONE_MARGIN
+    old = {scan.status for scan in tracker.tracking_details if scan.datetime and scan.datetime < start}
+    if not old:
+        return tracker
+    scans = [scan for scan in tracker.tracking_details if scan.datetime and scan.datetime >= start]
+    status = tracker.status
+    if status in old | _WITH_CARRIER and status not in {scan.status for scan in scans}:
+        status = (scans[-1].status if scans else None) or "unknown"  # EasyPost lists the oldest scan first
+    return Tracker(status=status, tracking_details=scans)

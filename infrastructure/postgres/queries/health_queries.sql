@@ -13,7 +13,8 @@ SELECT count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp(
         SELECT FROM holders h WHERE h.id = r.holder AND h.expires_at > clock_timestamp())),
     coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at) FILTER (
         WHERE r.state = 'ready' AND r.due_at <= clock_timestamp() AND r.step <> ALL (%(blocked_steps)s::text[]))),
-            0)::double precision
+            0)::double precision,
+    count(*) FILTER (WHERE r.state <> 'dead' AND starts_with(r.last_error, 'InsufficientFunds:'))
 FROM step_runs r
 
 -- Planning calls no external service, so it should finish quickly. Only recent events are searched for plans.

@@ -10,6 +10,7 @@ from orderwright.application.breakers.model import Limits, State
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
+    InsufficientFunds,
     KeyExpired,
     Poison,
     RateLimited,
@@ -77,6 +78,11 @@ def test_errors_count_as_failures(fleet: Fleet, error: Exception) -> None:
 @pytest.mark.parametrize("error", [CommandRefused("no"), KeyExpired("x"), None])
 def test_rejections_count_as_successes(fleet: Fleet, error: Exception | None) -> None:
     calls(fleet.process(), 200, error)
+    assert fleet.state() is State.CLOSED
+
+
+def test_an_empty_wallet_does_not_open_the_breaker(fleet: Fleet) -> None:
+    calls(fleet.process(), 200, InsufficientFunds("empty", retry_after_s=300))
     assert fleet.state() is State.CLOSED
 
 

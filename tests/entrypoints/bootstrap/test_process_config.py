@@ -38,7 +38,13 @@ STRIPE_POLICY = {
         ({}, {}, 15, 15, {}),
         ({"payment_service": "https://pay.example", "carrier_service": "manual"}, {}, 15, 15, {}),
         ({"payment_service": "stripe"}, STRIPE_POLICY, 40, 40, {}),
-        ({"carrier_service": "easypost"}, {}, 15, 15, {"carrier": ServiceLimit(threads=16, timeout_s=185)}),
+        (
+            {"carrier_service": "easypost"},
+            {"label_keys_expire": False},
+            15,
+            15,
+            {"carrier": ServiceLimit(threads=16, timeout_s=185)},
+        ),
         ({"mail_service": "smtps://shop@mail.example"}, {}, 15, 15, {"mail": ServiceLimit(threads=2, timeout_s=65)}),
         (
             {"mail_service": "smtp+insecure://relay", "mail_connections": 5, "mail_timeout_s": 10},

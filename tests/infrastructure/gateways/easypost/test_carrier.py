@@ -1,5 +1,7 @@
 """The EasyPost adapter against the fake API."""
 
+import json
+
 import pytest
 from msgspec.structs import replace
 
@@ -10,7 +12,7 @@ from orderwright.domain.personal import Person
 from orderwright.domain.shipping import ParcelItem, needs_customs
 from orderwright.domain.values import Address, Money
 from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
-from tests.servers.easypost import FAULTS, PNG, error
+from tests.servers.easypost import FAULTS, PNG, SENDER, ago, error
 
 HOME = Address(name="Test Customer", street="2 Test Ave", city="Austin", country="US", postal_code="78701")
 CUPS = ParcelItem(line=1, sku="CUP", description="Cup", quantity=2, value=Money(amount=1990, currency="USD"))
@@ -102,6 +104,13 @@ def test_an_export_is_declared_in_ounces_and_inches(account, make_router):
         ("DE", "CH", "8001", True),
         ("DE", "ES", "38001", True),
         ("US", "US", "09012", True),
+        ("US", "US", "00907", True),
+        ("US", "US", "00802", True),
+        ("US", "US", "00501", False),
+        ("PR", "US", "00601", False),
+        ("GB", "GB", "JE2 3AB", True),
+        ("GB", "GB", "gy1 1aa", True),
+        ("GB", "GB", "G1 1AA", False),
     ],
 )
 def test_origin_and_destination_determine_whether_customs_is_needed(origin, country, postal_code, expected):
@@ -171,3 +180,71 @@ def test_only_a_scan_after_the_purchase_proves_that_the_carrier_has_the_parcel(a
     for status, scanned in [("pre_transit", False), ("error", False), ("in_transit", True), ("failure", True)]:
         account.scan(shipment, status)
         assert send(router, request).scanned is scanned
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "status"),
+    [
+        ("delivered", "", "in_transit"),
+        ("delivered", "pre_transit", "in_transit"),
+        ("return_to_sender", "", "in_transit"),
+        ("cancelled", "", "in_transit"),
+        ("return_to_sender", "delivered", "delivered"),
+        ("delivered", "return_to_sender", "returned"),
+    ],
+)
+def test_a_scan_from_before_the_label_never_counts(account, make_router, old, new, status):
+    router = make_router()
+    request = outside.TrackParcel(tracking=send(router).tracking)
+    [shipment] = account.bought()
+    account.scan(shipment, old, days_ago=120)
+    if new:
+        account.scan(shipment, new)
+    answer = send(router, request)
+    assert (answer.status, answer.scanned) == (status, status != "in_transit")
+    assert f"{answer.at:%FT%TZ}" >= shipment["postage_label"]["created_at"]
+
+
+def test_an_old_label_is_found_by_its_number_and_then_stored(account, make_router):
+    tracking, shipments = send(make_router()).tracking, MemoryShipments()
+    [shipment] = account.bought()
+    shipment["created_at"] = ago(days=100)
+    assert send(make_router(shipments), outside.TrackParcel(tracking=tracking)).status == "in_transit"
+    assert shipments.by_tracking(tracking) == shipment["id"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "is_return", "options"),
+    [
+        ({"easypost_label_format": "PDF"}, False, {"label_format": "PDF", "label_size": "4x6"}),
+        ({"easypost_label_size": ""}, False, {"label_format": "PNG"}),
+        ({"easypost_label_format": "ZPL"}, True, {"label_format": "PNG"}),
+    ],
+)
+def test_a_label_suits_the_printer_of_whoever_prints_it(account, make_router, settings, is_return, options):
+    send(make_router(**settings), is_return=is_return)
+    assert account.bought()[0]["options"] == options
+
+
+@pytest.mark.parametrize(("settings", "is_declared"), [({}, True), ({"products": '{"*": {"weight_g": 9}}'}, False)])
+def test_customs_data_is_sent_within_the_eu_if_it_is_known(account, make_router, settings, is_declared):
+    router = make_router(ship_from=json.dumps({"north": {**SENDER, "country": "DE"}}), **settings)
+    send(router, person=Person(ship_to=replace(HOME, country="FR")))
+    assert [bool(shipment["customs_info"]) for shipment in account.shipments.values()] == [is_declared]
+
+
+@pytest.mark.parametrize(("entered", "sent"), [("", "NOEEI 30.37(a)"), ("AES X20260101123456",) * 2])
+def test_an_export_carries_the_tax_ids_and_the_exemption(account, make_router, entered, sent):
+    tax_id = {"type": "IOSS", "number": "IM2760000000", "country": "DE"}
+    sender = {**SENDER, "tax_ids": [tax_id], "export_exemption": "NOEEI 30.37(a)"}
+    send(
+        make_router(ship_from=json.dumps({"north": sender})),
+        person=Person(ship_to=replace(HOME, country="FR")),
+        items=(replace(CUPS, value=Money(amount=1990, currency="CAD")),),
+        export_exemption=entered,
+    )
+    [shipment] = account.bought()
+    assert shipment["customs_info"]["eel_pfc"] == sent
+    assert shipment["tax_identifiers"] == [
+        {"entity": "SENDER", "tax_id_type": "IOSS", "tax_id": "IM2760000000", "issuing_country": "DE"}
+    ]

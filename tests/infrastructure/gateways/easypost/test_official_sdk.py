@@ -2,6 +2,7 @@
 
 import json
 from contextlib import suppress
+from datetime import timedelta
 
 import pytest
 from easypost import EasyPostClient
@@ -9,13 +10,15 @@ from easypost.errors import InvalidRequestError, NotFoundError
 from easypost.util import validate_webhook
 from hypothesis import given
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from orderwright.domain.errors import OrderwrightError
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.easypost.client import Rejected, parse
 from orderwright.infrastructure.gateways.easypost.objects import Shipment, Tracker
-from orderwright.infrastructure.gateways.easypost.rates import choose_rate
+from orderwright.infrastructure.gateways.easypost.rates import RateRules
 from orderwright.infrastructure.gateways.easypost.webhook_events import parse_webhook
+from tests.infrastructure.gateways.easypost.test_carrier import REQUEST
 from tests.servers.easypost import API_KEY, RECORDED, WEBHOOK_SECRET
 
 
@@ -42,12 +45,17 @@ def test_the_sdk_buys_refunds_and_tracks_at_the_fake(account):
     assert client.tracker.all(tracking_code=bought.tracking_code)["trackers"][0].status == "in_transit"
 
 
+def choose_rates(shipment, level):
+    rules = RateRules(allowed={}, max_price=None, max_wait=timedelta(hours=1))
+    return rules.choose(shipment, replace(REQUEST, service=level), shipment.created_at)
+
+
 def test_recorded_responses_are_understood():
     created, bought, refunded = (
         parse(response(RECORDED[name]), Shipment) for name in ("created", "bought", "refunded")
     )
     assert created.postage_label is None
-    assert choose_rate(created, "standard", ()) == bought.selected_rate
+    assert choose_rates(created, "standard") == [bought.selected_rate]
     assert (bought.is_voided, refunded.is_voided) == (False, True)
     assert len(parse(response(RECORDED["tracker"]), Tracker).tracking_details) == 2
     for name, text in (("error", "shipment cannot be blank"), ("nested_error", "could not be found")):
@@ -66,6 +74,6 @@ VALUES = st.recursive(
 def test_malformed_bodies_raise_only_known_errors(changes, status):
     damaged = response(RECORDED["bought"] | changes, status)
     with suppress(OrderwrightError):
-        assert choose_rate(parse(damaged, Shipment), "express", ())
+        assert choose_rates(parse(damaged, Shipment), "express")
     with suppress(OrderwrightError):
         assert parse_webhook(damaged.body) is None

@@ -1,11 +1,13 @@
 """Whole orders with EasyPost labels: missing data, labels voided in EasyPost's dashboard, and tracking."""
 
+import json
 from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 from werkzeug.test import Client
 
+from orderwright.application.doctor.job_queue import _backlog
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import (
@@ -19,6 +21,7 @@ from orderwright.commands import (
     ShipParcel,
 )
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import Delivered
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
 from orderwright.domain.process.order_problems import order_items
@@ -27,8 +30,9 @@ from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from tests.domain.examples import CUPS, example_personal_data
-from tests.servers.easypost import error
+from tests.servers.easypost import SENDER, error
 from tests.support.shop import drive, expedite_runs
 
 NEW_ADDRESS = ChangeAddress("o1", address=Address(name="Test Customer", street="3 Test Rd", city="Oslo", country="NO"))
@@ -36,14 +40,14 @@ NEW_ADDRESS = ChangeAddress("o1", address=Address(name="Test Customer", street="
 
 @pytest.fixture
 def start(shop, make_router):
-    def start(**settings):
+    def start(policy=Policy(sender="person"), **settings):  # noqa: B008 - immutable
         configured = make_router(shop.store.carrier_shipments, **settings)
         router = replace(
             shop.world.services.gateways(), carrier=configured.carrier, label_defaults=configured.label_defaults
         )
         shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files(90))
         shop.handler = replace(shop.handler, key_store=shop.world.key_store)
-        shop.worker(policy=Policy(sender="person"))
+        shop.worker(policy=policy)
         shop.receive()
         shop.place_lines("o1", CUPS)
         settle(shop)
@@ -229,3 +233,50 @@ def test_a_partial_shipment_report_after_a_scan_is_rejected(shop, account, start
     execute(shop, ShipParcel("o1", lines={1: CUPS.quantity}))
     with pytest.raises(CommandRefused, match="already recorded as shipped"):
         execute(shop, ShipParcel("o1", lines={1: 1}))
+
+
+def test_staff_can_choose_a_service_above_the_price_limit(shop, account, start):
+    start(easypost_max_price=500)
+    assert "USPS:GroundAdvantage costs USD 6.07, above the limit of USD 5.00" in problems(shop)
+    with pytest.raises(CommandRefused, match="Carrier:Service"):
+        execute(shop, SetParcelDetails("o1", service="USPS"))
+    execute(shop, SetParcelDetails("o1", service="usps:priority", export_exemption="NOEEI 30.36"))
+    [shipment] = account.bought()
+    assert (problems(shop), shipment["selected_rate"]["service"]) == ("", "Priority")
+    assert shipment["customs_info"]["eel_pfc"] == "NOEEI 30.36"
+
+
+def test_entered_customs_data_is_sent_although_no_border_requires_it(shop, account, start):
+    sender = {**SENDER, "country": shop.world.key_store.decrypt_person(example_personal_data("")).ship_to.country}
+    start(products="{}", ship_from=json.dumps({"north": sender}))
+    entry = CustomsEntry(line=1, hs_code="691200", origin_country="PT")
+    execute(shop, SetParcelDetails("o1", weight_g=567, customs=[entry]))
+    assert account.bought()[0]["customs_info"]["customs_items"][0]["hs_tariff_number"] == "691200"
+
+
+def test_an_address_hold_shows_the_code_of_the_carrier(shop, account, start):
+    account.refusals = {"USPS": "ADDRESS.VERIFY.FAILURE"}
+    start()
+    assert "ADDRESS.VERIFY.FAILURE" in problems(shop)
+
+
+def test_a_label_waits_for_funds_without_using_attempts_even_after_the_key_window(shop, account, start):
+    account.has_funds = False
+    start(Policy(sender="person", key_window=timedelta(0), label_keys_expire=False))
+    poll(shop)
+    assert [(run.state, run.attempts) for run in shop.store.runs() if run.last_error] == [("ready", 0)]
+    diagnosis = HealthQueries(shop.store._dsn)
+    assert [finding.check for finding in _backlog(diagnosis, ()) if finding.state == "fail"] == ["carrier wallet"]
+    account.has_funds = True
+    poll(shop)
+    assert (len(account.bought()), diagnosis.job_counts().unfunded) == (1, 0)
+
+
+def test_no_delivery_is_recorded_before_the_hand_over(shop, account, start):
+    start()
+    account.scan(account.bought()[0], "delivered", days_ago=0.5)
+    execute(shop, ShipParcel("o1"))
+    [delivered] = [
+        event for event in (stored.event for stored in shop.store.read_orders(["o1"])) if isinstance(event, Delivered)
+    ]
+    assert delivered.at == shop.view("o1").fulfillments[1].left_at
