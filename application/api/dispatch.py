@@ -6,6 +6,7 @@ the key for a different request is an error.
 
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from hashlib import sha256
 from typing import Any
 
@@ -16,6 +17,7 @@ from orderwright.application.api.commands import CommandResponse
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.scopes import ARGUMENT_SCOPES, Scope
+from orderwright.application.commands.key_spellings import stored_spellings, unquote_key
 from orderwright.application.commands.result import KeyConflict, Status
 from orderwright.domain.errors import CommandRefused, Transient, VersionConflict
 from orderwright.domain.id_encoding import MAX_ID_LENGTH
@@ -26,6 +28,7 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
     """Return the operation's result. Raises `PermissionDenied`, `CommandRefused` or `Transient`."""
     context.require(operation.scope)
     check_key(context.key)
+    context = replace(context, key=unquote_key(context.key))
     arguments = operation.decode(request)
     for name, scope in ARGUMENT_SCOPES.items():
         if arguments.get(name):
@@ -40,8 +43,9 @@ def dispatch(operation: Operation, context: Context, request: Request) -> Any:  
 
 def check_key(key: str) -> None:
     """Refuse an idempotency key that an HTTP header cannot carry unchanged."""
-    if len(key) > MAX_ID_LENGTH or not (key.isascii() and key.isprintable()) or key != key.strip():
-        rule = f"at most {MAX_ID_LENGTH} printable ASCII characters, without leading or trailing spaces"
+    key = unquote_key(key)
+    if len(key) > MAX_ID_LENGTH or not (key.isascii() and key.isprintable()) or key != key.strip() or key == '""':
+        rule = f"1 to {MAX_ID_LENGTH} printable ASCII characters, without leading or trailing spaces"
         raise CommandRefused(f"an idempotency key must have {rule}", field="key")
 
 
@@ -50,8 +54,14 @@ def _run_once(operation: Operation, context: Context, request: Request, argument
 
     Even without a saved result, a command takes effect only once: the command handler stores the key with the events.
     """
-    store, fingerprint = context.backend.idempotency_keys(), _fingerprint(context, request.body)
-    key = sha256(json.encode([context.actor, operation.name, request.parameters, context.key])).digest()
+
+    def scoped(spelling: str) -> bytes:
+        return sha256(json.encode([context.actor, operation.name, request.parameters, spelling])).digest()
+
+    store = context.backend.idempotency_keys()
+    plain, *others = stored_spellings(context.key)
+    spelling = next((other for other in others if store.contains(scoped(other))), plain)
+    key, fingerprint = scoped(spelling), _fingerprint(context, spelling, request.body)
     first_fingerprint, first_result = store.claim(key, fingerprint)
     if first_fingerprint != fingerprint:
         raise KeyConflict("this idempotency key was already used for a different request; use a new key", field="key")
@@ -73,8 +83,8 @@ def _has_status(result: object, status: Status) -> bool:
     return isinstance(result, CommandResponse) and result.status is status
 
 
-def _fingerprint(context: Context, body: bytes) -> bytes:
+def _fingerprint(context: Context, key: str, body: bytes) -> bytes:
     """Hash a body regardless of spacing and field order. The hash is keyed, because a body can hold personal data."""
     with suppress(orjson.JSONDecodeError, orjson.JSONEncodeError):
         body = orjson.dumps(orjson.loads(body), option=orjson.OPT_SORT_KEYS)
-    return context.backend.keys().lookup(CustomerIdentity(message=f"{context.key} {sha256(body).hexdigest()}"))
+    return context.backend.keys().lookup(CustomerIdentity(message=f"{key} {sha256(body).hexdigest()}"))

@@ -22,6 +22,7 @@ from orderwright.application.commands.command import (
     Transition,
 )
 from orderwright.application.commands.event_writer import append, requests_for
+from orderwright.application.commands.key_spellings import stored_spellings
 from orderwright.application.commands.result import (
     CommandResult,
     Effect,
@@ -184,13 +185,13 @@ class CommandHandler:
             processes.stock_stream(part.warehouse, encode_id(part.sku)): (part, _meta(part, key, actor))
             for part in (command.parts() if isinstance(command, StockBatchCommand) else [command])
         }
-        if not (missing := self._not_booked(parts)):
+        if not (missing := self._not_booked(parts, key)):
             return CommandResult(status=Status.DUPLICATE)
         delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
         try:
             booking = self._change_stock(missing, delay, expect, dry_run=dry_run)
         except CommandRefused:
-            if not self._not_booked(missing):  # a concurrent call with this key took the units
+            if not self._not_booked(missing, key):  # a concurrent call with this key took the units
                 return CommandResult(status=Status.DUPLICATE)
             raise
         if not booking.requests:
@@ -212,9 +213,12 @@ class CommandHandler:
             case _:
                 return StockAddition(self.store, self.warehouses, changes, delay).book(check, dry_run=dry_run)
 
-    def _not_booked(self, parts: _StockParts) -> _StockParts:
+    def _not_booked(self, parts: _StockParts, key: str) -> _StockParts:
         """Return the stock changes that are not yet recorded. Raises `KeyConflict` if a recorded quantity differs."""
-        booked = self.store.stock.booked_quantities({stream: meta.command_id for stream, (_, meta) in parts.items()})
+        booked: dict[str, int] = {}
+        for spelling in stored_spellings(key):
+            ids = {stream: command_id(part, spelling) for stream, (part, _) in parts.items()}
+            booked.update(self.store.stock.booked_quantities(ids))
         for stream, (part, _) in parts.items():
             if booked.get(stream, part.quantity) != part.quantity:
                 raise KeyConflict(
@@ -304,12 +308,13 @@ def find_earlier(command: OrderCommand, key: str, history: Sequence[RecordedEven
     """
     if not key:
         return None
-    order_id, current = encode_id(command.order_id), command_id(command, key)
+    order_id = encode_id(command.order_id)
+    current = {command_id(command, spelling) for spelling in stored_spellings(key)}
     # Earlier releases stored unscoped keys, from the CLI, from files and from the dashboard. They set no `audit`.
     legacy = {key, f"{key}:{order_id}", f"web:{key}"}
 
     def used_key(meta: Meta) -> bool:
-        return meta.command_id == current or (not meta.audit and meta.command_id in legacy)
+        return meta.command_id in current or (not meta.audit and meta.command_id in legacy)
 
     found = next((row for row in history if isinstance(row.event, command.records) and used_key(row.meta)), None)
     if found is None:

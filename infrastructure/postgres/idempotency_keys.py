@@ -12,6 +12,10 @@ class PostgresIdempotencyKeys:
     def __init__(self, database: Database) -> None:
         self._database = database
 
+    def contains(self, key: bytes) -> bool:
+        with self._database.connection() as connection:
+            return connection.execute(_SQL["contains"], {"key": key}).fetchone() is not None
+
     def claim(self, key: bytes, fingerprint: bytes) -> tuple[bytes, bytes | None]:
         with self._database.connection() as connection:
             connection.execute(_SQL["delete_expired"])

@@ -34,8 +34,9 @@ _BODY_ERRORS = {"413": f"The body is larger than {MAX_REQUEST_BYTES} bytes.", "4
 _IDEMPOTENCY_KEY = {
     "name": "Idempotency-Key",
     "in": "header",
-    "description": "Makes the request safe to repeat. The same key with another body is refused.",
-    "schema": {"type": "string", "minLength": 1, "maxLength": MAX_ID_LENGTH, "pattern": "^[ -~]*$"},
+    "description": "Makes the request safe to repeat. The same key with another body is refused. The key has at most "
+    f"{MAX_ID_LENGTH} characters, and may be sent as a quoted string (RFC 8941).",
+    "schema": {"type": "string", "minLength": 1, "maxLength": 2 * MAX_ID_LENGTH + 2, "pattern": "^[ -~]*$"},
 }
 
 

@@ -4,6 +4,9 @@
 DELETE FROM idempotency_keys WHERE key = ANY (ARRAY(
     SELECT key FROM idempotency_keys WHERE expires_at < now() ORDER BY expires_at LIMIT 1000 FOR UPDATE SKIP LOCKED))
 
+-- name: contains
+SELECT 1 FROM idempotency_keys WHERE key = %(key)s AND expires_at >= now()
+
 -- The update changes nothing. It makes the statement return a row that another request has just inserted.
 -- name: claim
 INSERT INTO idempotency_keys AS k (key, fingerprint) VALUES (%(key)s, %(fingerprint)s)

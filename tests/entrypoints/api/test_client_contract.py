@@ -211,6 +211,31 @@ def test_an_idempotency_key_refunds_once(client, shop):
     assert shop.event_types("1").count("RefundPromised") == 1
 
 
+def test_a_quoted_and_a_plain_idempotency_key_are_one_key(client):
+    adjust = commands.AdjustStock("MAIN", "cup", 1, reason="found")
+    for first, second in (("k1", '"k1"'), (f'"{"f" * 64}"', "f" * 64), (r'"a\"b\\"', 'a"b\\')):
+        assert client.execute(adjust, key=first).applied
+        assert client.execute(adjust, key=second).status is Status.DUPLICATE
+    assert client.execute(adjust, key='"k1').applied
+    with pytest.raises(CommandRefused, match="idempotency key"):
+        client.execute(adjust, key='""')
+
+
+def test_a_key_that_an_earlier_release_stored_with_quotes_is_recognized(client, shop, monkeypatch):
+    start(shop, "1")
+    drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
+    requests = [commands.RefundOrder("1", amount=100), commands.AdjustStock("MAIN", "cup", 1, reason="found")]
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("orderwright.application.api.dispatch.unquote_key", lambda key: key)
+        effects = [client.execute(request, key='"k"').effect for request in requests]
+    for expected in (effects, [commands.Effect()] * 2):  # before and after the saved results expire
+        for key in ('"k"', "k"):
+            results = [client.execute(request, key=key) for request in requests]
+            assert [result.status for result in results] == [Status.DUPLICATE] * 2
+            assert [result.effect for result in results] == expected
+        shop.store.sql("UPDATE idempotency_keys SET expires_at = now() - interval '1 s'")
+
+
 def test_wait_for_and_events_follow_an_order_to_its_end(client, shop):
     with pytest.raises(TimeoutError, match="timed out waiting for order 1"):
         client.wait_for("1", timeout=0)
