@@ -32,10 +32,18 @@ MAX_BODY_BYTES = 1_048_576
 _CHUNK_BYTES = 65_536
 _NEXT_ADDRESS_AFTER_S = 2.0  # allows for one retransmitted SYN
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
+_MISSING_LENGTH = (
+    "the response has neither Content-Length nor chunked encoding, so it may be truncated; "
+    "make the service send one of them"
+)
 
 
 class InvalidResponse(Exception):
     """Raised when an HTTP response is incomplete, malformed or too large."""
+
+
+class NoResponse(InvalidResponse):
+    """Raised when the connection closes before the first byte of a response arrives."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,8 +95,15 @@ class Connection:
         Raises `TimeoutError` if the response is incomplete at `deadline` (monotonic time). Data that has already
         arrived is still read after the deadline, because its size is limited and reading it does not block.
         """
-        self._send(request, deadline)
+        try:
+            self._send(request, deadline)
+            data = self._receive(deadline)
+        except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError) as error:
+            raise NoResponse(str(error)) from error
+        if not data:
+            raise NoResponse("the connection closed without a response")
         reader = _ResponseReader()
+        reader.feed(data)
         while not reader.complete:
             reader.feed(self._receive(deadline))
         self.used_at = monotonic()
@@ -112,7 +127,7 @@ class Connection:
         while True:
             self._wait(event, deadline)
             try:
-                return _require_data(self._socket.recv(_CHUNK_BYTES))
+                return self._socket.recv(_CHUNK_BYTES)
             except (BlockingIOError, ssl.SSLWantReadError):
                 event = READABLE
             except ssl.SSLWantWriteError:
@@ -121,12 +136,6 @@ class Connection:
     def _wait(self, event: int, deadline: float) -> None:
         if not wait_until_ready(self._socket, event, deadline):
             raise TimeoutError
-
-
-def _require_data(data: bytes) -> bytes:
-    if not data:
-        raise InvalidResponse("the connection closed before the response was complete")
-    return data
 
 
 def connect(endpoint: Endpoint, limit: Deadline) -> Connection:
@@ -239,10 +248,16 @@ class _ResponseReader:
         self._status = 0
         self._headers: dict[str, str] = {}
         self._head_size = 0
+        self._lacks_length = False
         self._body = bytearray()
         self._parser = httptools.HttpResponseParser(self)
 
     def feed(self, data: bytes) -> None:
+        """Parse the next chunk. An empty chunk means that the connection has closed."""
+        if not data:
+            raise InvalidResponse(
+                _MISSING_LENGTH if self._lacks_length else "the connection closed before the response was complete"
+            )
         if not self._body:
             self._count_header_bytes(len(data))
         try:
@@ -261,6 +276,11 @@ class _ResponseReader:
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self._headers[name.decode("latin-1").lower()] = value.decode("latin-1")
+
+    def on_headers_complete(self) -> None:
+        chunked = "chunked" in self._headers.get("transfer-encoding", "").lower()
+        has_length = chunked or "content-length" in self._headers
+        self._lacks_length = self._parser.get_status_code() >= 200 and not has_length
 
     def on_body(self, body: bytes) -> None:
         self._body += body

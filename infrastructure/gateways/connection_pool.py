@@ -1,6 +1,6 @@
 """A size-limited HTTP connection pool. Its exceptions tell the caller whether a failed request may have been sent.
 
-- `Unavailable`: The pool sent nothing. For example, no connection was free or the DNS lookup failed.
+- `Unavailable`: The pool sent nothing that has an effect. For example, no connection was free or a DNS lookup failed.
 - `OutcomeUnknown`: The pool had started sending, so the external service may have executed the request.
 
 Each external service has its own pool, so a slow service cannot use up the connections for other services.
@@ -17,7 +17,14 @@ from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.diagnostics.trace_context import current_traceparent
 from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
-from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
+from orderwright.infrastructure.gateways.connection import (
+    Connection,
+    Endpoint,
+    HttpResponse,
+    InvalidResponse,
+    NoResponse,
+    connect,
+)
 from orderwright.infrastructure.gateways.proxy import proxy_for
 from orderwright.infrastructure.sockets.socket_deadline import Watchdog, watchdog
 
@@ -68,7 +75,8 @@ class ConnectionPool:
         return self._exchange(self._request_head("POST", path, extra) + body)
 
     def get(self, path: str) -> HttpResponse:
-        return self._exchange(self._request_head("GET", path, ""))
+        """Send a GET. Repeat it once on a new connection if a reused one closes without a response (RFC 9112)."""
+        return self._exchange(self._request_head("GET", path, ""), repeatable=True)
 
     def close(self) -> None:
         """Close idle connections now, and active connections when their call ends."""
@@ -86,19 +94,25 @@ class ConnectionPool:
             f"accept-encoding: identity\r\nuser-agent: orderwright\r\n{self._headers}{extra}\r\n"
         ).encode("ascii")
 
-    def _exchange(self, request: bytes) -> HttpResponse:
+    def _exchange(self, request: bytes, *, repeatable: bool = False) -> HttpResponse:
         deadline = monotonic() + self._deadline_s
         if not (
             self._slots.acquire(blocking=False) or run_blocking(lambda: self._slots.acquire(timeout=self._deadline_s))
         ):
             raise Unavailable(f"{self._name}: all connections were busy for {self._deadline_s} s")
         try:
-            return self._send(self._acquire(deadline), request, deadline)
+            idle = self._take_idle()
+            try:
+                return self._send(self._acquire(idle, deadline), request, deadline)
+            except OutcomeUnknown as error:
+                if not (repeatable and idle and isinstance(error.__cause__, NoResponse)):
+                    raise
+            return self._send(self._acquire(None, deadline), request, deadline)
         finally:
             self._slots.release()
 
-    def _acquire(self, deadline: float) -> Connection:
-        connection = self._take_idle() or run_blocking(lambda: self._connect(deadline))
+    def _acquire(self, idle: Connection | None, deadline: float) -> Connection:
+        connection = idle or run_blocking(lambda: self._connect(deadline))
         if monotonic() >= deadline:
             connection.close()
             raise Unavailable(f"{self._name}: timed out before the request was sent")

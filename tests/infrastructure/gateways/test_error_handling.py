@@ -440,3 +440,59 @@ def test_large_requests_and_responses_are_transferred_completely(certificates: C
         for _ in range(2):
             assert run_call(lambda: pool.post("/x", key="k", body=sent)).body == payload
         assert server.connections == 1
+
+
+@pytest.mark.parametrize(
+    ("data", "reason"),
+    [
+        (b"HTTP/1.1 200 OK\r\n\r\n{}", "neither Content-Length nor chunked encoding"),
+        (http_response(b"{}")[:-1], "before the response was complete"),
+        (CHUNKED, "before the response was complete"),
+        (b"HTTP/1.1 102 Processing\r\n\r\n", "before the response was complete"),
+    ],
+)
+def test_the_error_distinguishes_a_missing_length_from_a_truncated_response(data: bytes, reason: str) -> None:
+    with scripted_server(respond_with(data)) as server, pytest.raises(OutcomeUnknown, match=reason):
+        call(server)
+
+
+@contextmanager
+def used_pool(*scripts: Callable[[Peer], object]) -> Iterator[tuple[ConnectionPool, ScriptedServer]]:
+    """Yield a pool with one idle connection, which runs the first script. New connections run the others."""
+    remaining = [respond_with(http_response(), then=scripts[0]), *scripts[1:]]
+
+    def run_next(peer: Peer) -> None:
+        remaining.pop(0)(peer)
+
+    with (
+        scripted_server(run_next) as server,
+        closing(ConnectionPool(server.url, threads=1, deadline_s=20)) as pool,
+    ):
+        pool.get("/x")
+        yield pool, server
+
+
+@pytest.mark.parametrize("close", [respond_with(), respond_with(then=Peer.reset)])
+def test_a_get_is_repeated_if_a_reused_connection_closes_without_a_response(close: Callable[[Peer], object]) -> None:
+    with used_pool(close, respond_with(http_response(b"again"))) as (pool, _):
+        assert run_call(lambda: pool.get("/x")).body == b"again"
+
+
+def test_a_get_is_repeated_only_once() -> None:
+    with used_pool(*[respond_with()] * 3) as (pool, server):
+        for connections in (2, 3):  # the second call starts on a new connection, so it is not repeated
+            with pytest.raises(OutcomeUnknown):
+                run_call(lambda: pool.get("/x"))
+            assert server.connections == connections
+
+
+def test_a_get_is_not_repeated_after_part_of_a_response() -> None:
+    with used_pool(respond_with(b"HTTP/1.1 2")) as (pool, server), pytest.raises(OutcomeUnknown):
+        run_call(lambda: pool.get("/x"))
+    assert server.connections == 1
+
+
+def test_a_post_is_never_repeated() -> None:
+    with used_pool(respond_with()) as (pool, server), pytest.raises(OutcomeUnknown):
+        run_call(lambda: pool.post("/x", key="k", body=b"{}"))
+    assert server.connections == 1
