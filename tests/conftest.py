@@ -57,7 +57,7 @@ def pytest_collection_finish() -> None:
 def _clean_environment() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         for name in list(os.environ):
-            if name.startswith(("PG", "ORDERWRIGHT_")) and not name.startswith(
+            if name.startswith(("PG", "ORDERWRIGHT_", "OTEL_")) and not name.startswith(
                 ("ORDERWRIGHT_TEST_", "ORDERWRIGHT_REQUIRE_")
             ):
                 patch.delenv(name)

@@ -3,6 +3,7 @@
 The library for each feature is imported only if the settings enable that feature.
 """
 
+import os
 from contextlib import ExitStack, nullcontext
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -17,6 +18,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.provider import AdapterContext
+from orderwright.infrastructure.monitoring.tracing_environment import traces_url
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -64,14 +66,18 @@ class Monitoring:
     @property
     @once
     def _tracer(self) -> "OtlpTracer | None":
-        if not self._settings.otlp_endpoint:
+        if not (url := traces_url(self._settings.otlp_endpoint, os.environ)):
             return None
         try:
             from orderwright.infrastructure.monitoring.tracing import OtlpTracer
         except ImportError:  # a checkout application that shares the settings file must still submit orders
-            log.warning("otlp_endpoint is set, but tracing needs more packages: pip install 'orderwright[otel]'")
+            log.warning("an OTLP endpoint is set, but tracing needs more packages: pip install 'orderwright[otel]'")
             return None
-        tracer = OtlpTracer(self._settings.otlp_endpoint)
+        try:
+            tracer = OtlpTracer(url)
+        except ValueError as error:
+            log.warning("tracing is off because an OTEL_* variable is invalid", reason=str(error))
+            return None
         self._exit_stack.callback(tracer.close)
         return tracer
 

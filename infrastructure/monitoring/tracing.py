@@ -30,18 +30,17 @@ from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 FLUSH_TIMEOUT_S = 3.0
-_TRACES_PATH = "/v1/traces"
 _PROPAGATOR = TraceContextTextMapPropagator()
 
 
 class OtlpTracer:
     """Implements `WorkerTracer`. It has its own provider, so it leaves a host application's tracing unchanged."""
 
-    def __init__(self, endpoint: str) -> None:
+    def __init__(self, traces_url: str) -> None:
         resource = Resource.create({"process.pid": os.getpid()})
         if str(resource.attributes[SERVICE_NAME]).startswith("unknown_service"):
             resource = resource.merge(Resource({SERVICE_NAME: "orderwright"}))
-        exporter = OTLPSpanExporter(endpoint.rstrip("/").removesuffix(_TRACES_PATH) + _TRACES_PATH)
+        exporter = OTLPSpanExporter(traces_url)
         self._provider = TracerProvider(resource=resource, shutdown_on_exit=False)
         self._provider.add_span_processor(BatchSpanProcessor(exporter))
         self._tracer = self._provider.get_tracer("orderwright")

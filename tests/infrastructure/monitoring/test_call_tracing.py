@@ -67,7 +67,7 @@ def test_without_a_tracer_the_submitters_header_is_forwarded(cooperative):
 @in_greenlets_and_threads
 def test_each_request_names_its_own_exported_span(cooperative):
     with otlp_receiver() as receiver:
-        with closing(OtlpTracer(receiver.url)) as tracer:
+        with closing(OtlpTracer(f"{receiver.url}/v1/traces")) as tracer:
             headers = sent_headers(Telemetry(tracer=tracer), cooperative)
         await_that(lambda: receiver.spans("first") and receiver.spans("second"))
     for order_id in ("first", "second"):
