@@ -86,7 +86,7 @@ def _execute(connection: Any, statement: str, parameters: Mapping[str, object]) 
     outside the caller's transaction or not at all.
     """
     if _is_instance(connection, "sqlalchemy.orm", "Session", "scoped_session"):
-        connection = connection.connection()
+        connection = _default_connection(connection)
     if _is_instance(connection, "sqlalchemy.engine", "Connection"):
         _require_postgres(connection.dialect.name)
         query = sys.modules["sqlalchemy"].text(re.sub(r"%\((\w+)\)s", r":\1", statement))
@@ -105,6 +105,17 @@ def _execute(connection: Any, statement: str, parameters: Mapping[str, object]) 
     with cursor:
         cursor.execute(statement, parameters)
         return cursor.fetchone() if cursor.description else None
+
+
+def _default_connection(session: Any) -> object:  # noqa: ANN401 - as above
+    """Return the connection to a session's default engine. Other binds are allowed: they may hold unrelated models."""
+    try:
+        return session.connection()
+    except sys.modules["sqlalchemy.exc"].UnboundExecutionError as error:
+        raise TypeError(
+            "this session has no default engine, so the outbox cannot tell which database to use: pass "
+            'session.connection(bind_arguments={"mapper": Order}) with the model of your orders'
+        ) from error
 
 
 def _is_instance(value: object, module: str, *classes: str) -> bool:

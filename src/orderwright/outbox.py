@@ -24,6 +24,9 @@ def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
     With Django, call this inside `transaction.atomic()`; with several databases, pass `connections[alias]`. On an
     autocommit connection without an open transaction, the order commits immediately.
 
+    A SQLAlchemy session writes to its default engine. If your orders use another engine, pass
+    `session.connection(bind_arguments={"mapper": Order})`, so that both rows are in one transaction.
+
     Args:
         connection: A psycopg 3 `Connection`, `django.db.connection`, or a SQLAlchemy `Session` or `Connection`.
         order: The order as a dictionary, or as JSON text or bytes.
@@ -33,7 +36,7 @@ def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
 
     Raises:
         Refusal: The order is invalid. Nothing was written, and the transaction remains usable.
-        TypeError: The connection is of another type, or its database is not PostgreSQL.
+        TypeError: The connection is of another type, is not to PostgreSQL, or is a session without a default engine.
     """
     order_id, document = _validate(order)
     outbox_writer.insert(connection, order_id, document)

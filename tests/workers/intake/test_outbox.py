@@ -221,6 +221,32 @@ def test_sqlalchemy_submits_in_the_sessions_transaction(empty_database):
         outbox.submit(engine, order_line(3))
 
 
+def test_a_sqlalchemy_session_with_several_engines_submits_on_the_models_connection(
+    connection, empty_database, database
+):
+    pytest.importorskip("sqlalchemy", reason="runs in `make lowest`")
+    from sqlalchemy import Column, Integer, NullPool, create_engine
+    from sqlalchemy.orm import Session, declarative_base
+
+    class Order(declarative_base()):
+        __tablename__ = "shop_orders"
+        id = Column(Integer, primary_key=True)
+
+    shop, other = (
+        create_engine("postgresql+psycopg://", connect_args=conninfo_to_dict(url), poolclass=NullPool)
+        for url in (empty_database, database)
+    )
+    with Session(other, binds={Order: shop}) as session:
+        for number, end in enumerate([session.rollback, session.commit]):
+            outbox.submit(session.connection(bind_arguments={"mapper": Order}), order_line(number))
+            end()
+    with Session(shop, binds={Order: other}) as session, session.begin():  # the default engine has the outbox
+        outbox.submit(session, order_line(2))
+    assert [row[0] for row in rows(connection)] == ["A-1", "A-2"]
+    with Session(binds={Order: shop}) as session, pytest.raises(TypeError, match=r"no default engine.*bind_arguments"):
+        outbox.submit(session, order_line(3))
+
+
 def test_async_psycopg_and_sqlalchemy_submit_in_their_transaction(connection, empty_database):
     pytest.importorskip("sqlalchemy", reason="runs in `make lowest`")
     from sqlalchemy import NullPool
