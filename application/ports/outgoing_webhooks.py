@@ -132,8 +132,8 @@ class OutgoingWebhookStore(Protocol):
 
     def count_pending(self, endpoint: int) -> int: ...
 
-    def due(self, endpoint: int, limit: int) -> Sequence[Delivery]:
-        """Return each subject's first pending delivery if it is due, starting with the least attempted."""
+    def due(self, endpoint: int, limit: int, *, newest_first: bool) -> Sequence[Delivery]:
+        """Return each subject's first pending delivery if it is due, sorted by attempts and then by age."""
 
     def record(self, attempts: Sequence[Attempt], guard: Guard) -> None:
         """Store the attempts, and close the dead letters of the deliveries that succeeded."""

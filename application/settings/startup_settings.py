@@ -317,7 +317,7 @@ class Settings(BaseModel):
     webhook_allowed_networks: str = Field(
         "", description="private addresses or networks that outgoing webhooks may be sent to, separated by spaces"
     )
-    webhook_attempts: int = Field(30, ge=1, description="failed attempts before an outgoing webhook is dead-lettered")
+    webhook_attempts: int = Field(155, ge=1, description="failed attempts before an outgoing webhook is dead-lettered")
     warehouse_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
         "",
         description="warehouse integration: manual (`orderwright parcels`), https://... or package.module:factory;"

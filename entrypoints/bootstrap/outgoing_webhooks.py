@@ -39,7 +39,7 @@ class OutgoingWebhooks:
     def sender(self, heartbeat: HeartbeatPort | None = None) -> "WebhookSender":
         """Create the process that sends webhooks."""
         from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
-        from orderwright.workers.outgoing_webhooks.endpoint_sender import SenderDependencies
+        from orderwright.workers.outgoing_webhooks.endpoint_sender import MAX_BACKOFF_S, SenderDependencies
         from orderwright.workers.outgoing_webhooks.process import WebhookSender
 
         events = self._storage.store()
@@ -50,7 +50,7 @@ class OutgoingWebhooks:
             open_client=self._client_factory(),
             keys=self._storage.key_store(),
             dead_letters=self._storage.dead_letters(),
-            retries=RetryPolicy(attempts=self._settings.webhook_attempts, cap_s=3_600.0),
+            retries=RetryPolicy(attempts=self._settings.webhook_attempts, cap_s=MAX_BACKOFF_S),
         )
         leases = self._coordination.leases("webhook-sender")
         return WebhookSender(dependencies, leases, heartbeat or NullHeartbeat(), self._settings.grace_s)

@@ -70,8 +70,8 @@ class PostgresOutgoingWebhooks:
     def count_pending(self, endpoint: int) -> int:
         return int(self._query("count_pending", endpoint=endpoint)[0][0])
 
-    def due(self, endpoint: int, limit: int) -> Sequence[Delivery]:
-        return [Delivery(*row) for row in self._query("due", endpoint=endpoint, limit=limit)]
+    def due(self, endpoint: int, limit: int, *, newest_first: bool) -> Sequence[Delivery]:
+        return [Delivery(*row) for row in self._query("due", endpoint=endpoint, limit=limit, newest_first=newest_first)]
 
     def record(self, attempts: Sequence[Attempt], guard: Guard) -> None:
         ids = [attempt.id for attempt in attempts]  # their range keeps the planner from scanning the whole history

@@ -3,7 +3,7 @@
 import json
 from base64 import b64decode
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from threading import Event
@@ -29,7 +29,7 @@ from orderwright.domain.values import Money, OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
-from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender
+from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender, process
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.servers.webhook_receiver import WebhookReceiver
 from tests.support.shop import drive
@@ -56,6 +56,16 @@ class Webhooks:
         self.sql("UPDATE outgoing_webhook_deliveries SET due_at = now() RETURNING id")
         self.send()
 
+    @contextmanager
+    def running(self):
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(self.sender.run)
+            try:
+                yield
+            finally:
+                self.sender.stop()
+        assert running.result()
+
     def sql(self, statement):
         with psycopg.connect(self.database) as connection:
             return connection.execute(statement).fetchall()
@@ -70,6 +80,7 @@ def webhooks(database, monkeypatch):
     monkeypatch.setattr(RetryPolicy, "wait", lambda _self, _n, _random, floor: timedelta(seconds=floor or 600))
     limits = replace(endpoint_breaker.LIMITS, open_s=600, open_cap_s=600, quiet_s=0)
     monkeypatch.setattr(endpoint_breaker, "LIMITS", limits)
+    monkeypatch.setattr(process, "POLL_INTERVAL_S", 0.02)
     flags = {"broker_url": "memory://", "webhook_allowed_networks": "127.0.0.1", "webhook_attempts": "2"}
     with Runtime(load({"database_url": database, **flags})[0]) as runtime:
         yield Webhooks(runtime, database)
@@ -260,6 +271,89 @@ def test_outage_opens_the_breaker_bounds_the_queue_and_loses_nothing(shop, webho
     webhooks.retry()
     assert len(receiver.events()) == 21
     assert webhooks.manager.statuses() == [replace(status, breaker="closed", last_error="", pending=0, lag_s=0)]
+
+
+@pytest.mark.parametrize("status", [404, 500])
+def test_rejected_orders_do_not_delay_a_new_order(shop, webhooks, monkeypatch, status):
+    monkeypatch.setattr(endpoint_sender, "MAX_PENDING", 20)
+    receiver = webhooks.add("*")
+    receiver.respond = lambda event: 200 if event["data"]["order_id"] == "good" else status
+    shop.place(*(f"A{number}" for number in range(20)))
+    with webhooks.running():
+        await_that(lambda: len(receiver.requests) == 20 and webhooks.manager.statuses()[0].breaker == "open")
+        shop.place("good")
+        await_that(lambda: receiver.accepted)
+    assert len(receiver.requests) == 21
+    assert webhooks.manager.statuses()[0].breaker != "open"
+
+
+@pytest.mark.parametrize("status", [404, 500, 503])
+def test_a_receiver_that_fails_for_every_order_is_not_flooded(shop, webhooks, monkeypatch, status):
+    monkeypatch.setattr(endpoint_breaker, "MAX_SERVER_ERRORS", 10)
+    receiver = webhooks.add("*")
+    receiver.respond = lambda _: status
+    shop.place(*(f"A{number}" for number in range(30)))
+    webhooks.send()
+    first = len(receiver.requests)
+    assert first == 30 if status == 404 else first <= 10 + 2 * endpoint_sender.CONCURRENCY
+    webhooks.sql("UPDATE outgoing_webhook_deliveries SET attempts = 1 RETURNING id")
+    webhooks.retry()
+    assert len(receiver.requests) - first <= 5 + endpoint_sender.CONCURRENCY
+
+
+def test_the_probe_of_a_receiver_that_seems_down_is_the_newest_order(shop, webhooks, monkeypatch):
+    receiver = webhooks.add("*")
+    receiver.respond = lambda event: 200 if event["data"]["order_id"] == "good" else 503
+    shop.place(*(f"A{number}" for number in range(30)), "good")
+    with webhooks.running():
+        await_that(lambda: webhooks.manager.statuses()[0].breaker == "open")
+        before, later = len(receiver.requests), endpoint_breaker._now() + timedelta(hours=1)
+        monkeypatch.setattr(endpoint_breaker, "_now", lambda: later)
+        await_that(lambda: receiver.accepted)
+    assert before < 30
+
+
+def test_a_hanging_request_delays_only_the_same_order(shop, webhooks, monkeypatch):
+    monkeypatch.setattr(endpoint_sender, "BATCH_TIME_S", 0.02)
+    receiver, done = webhooks.add("order.*"), Event()
+    receiver.respond = lambda event: 200 if event["data"]["order_id"] == "B" else done.wait(60) and 200
+    shop.place("A")
+    shop.handler.execute(HoldOrder("A"), actor="test")
+    with webhooks.running():
+        try:
+            await_that(lambda: receiver.requests)
+            shop.place("B")
+            shop.handler.execute(HoldOrder("B"), actor="test")
+            await_that(lambda: len(receiver.types("B")) == 2, within_s=10)
+            assert len(receiver.requests) == 3
+            webhooks.sender.stop()
+        finally:
+            done.set()
+    webhooks.runtime.outgoing_webhooks.sender().run_until_idle()
+    assert receiver.types("A") == ["order.accepted", "order.held"]
+    assert len(receiver.requests) == 4, "the stopping sender stored the result of its last request"
+
+
+def test_hanging_retries_leave_connections_for_new_orders(shop, webhooks, monkeypatch):
+    monkeypatch.setattr(endpoint_sender, "BATCH_TIME_S", 0.02)
+    receiver, done = webhooks.add("*"), Event()
+    shop.place(*(f"A{number}" for number in range(endpoint_sender.CONCURRENCY)))
+    webhooks.send()
+    webhooks.sql("UPDATE outgoing_webhook_deliveries SET state = 'pending' RETURNING id")
+    receiver.respond = lambda event: 200 if event["data"]["order_id"] == "good" else done.wait(60) and 200
+    with webhooks.running():
+        try:
+            await_that(lambda: len(receiver.requests) > endpoint_sender.CONCURRENCY)
+            shop.place("good")
+            await_that(lambda: receiver.types("good"), within_s=10)
+        finally:
+            done.set()
+
+
+def test_by_default_a_delivery_is_retried_for_about_three_days():
+    policy = RetryPolicy(attempts=load({})[0].webhook_attempts, cap_s=endpoint_sender.MAX_BACKOFF_S)
+    mean = sum((policy.wait(failures, lambda: 0.5) for failures in range(1, policy.attempts)), timedelta())
+    assert timedelta(hours=70) < mean < timedelta(hours=74)
 
 
 def test_hanging_endpoint_does_not_delay_another(shop, webhooks):

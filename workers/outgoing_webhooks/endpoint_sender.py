@@ -2,16 +2,15 @@
 
 The sender reads new events and queues a webhook in the database for each event that the endpoint subscribes to. It
 sends webhooks with the same order ID one at a time, oldest first. If a webhook fails, later webhooks with that order ID
-wait. Webhooks for other orders do not wait for the failed webhook.
+wait. Webhooks for other orders do not wait for a failed or slow webhook.
 """
 
-import time
-from collections import deque
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from hashlib import sha256
 from http import HTTPStatus
+from threading import Event, Semaphore
 
 import structlog
 
@@ -36,14 +35,17 @@ from orderwright.application.ports.outgoing_webhooks import (
     Response,
     WebhookClient,
 )
-from orderwright.workers.outgoing_webhooks.endpoint_breaker import EndpointBreaker
+from orderwright.workers.outgoing_webhooks.endpoint_breaker import EndpointBreaker, indicates_outage
 
 log = structlog.get_logger()
 
 MAX_PENDING = 5_000  # beyond this, events wait in the event log, so a dead endpoint cannot fill the disk
+MAX_PENDING_WITH_REJECTIONS = 50_000  # the deliveries of rejected orders stay pending for days
 BATCH_SIZE = 500
-BATCH_TIME_S = 1.0
+BATCH_TIME_S = 0.5
 CONCURRENCY = 8
+RETRY_CONCURRENCY = 4  # lower, so that orders that keep timing out cannot occupy every connection
+MAX_BACKOFF_S = 3_600.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,14 +81,19 @@ class EndpointSender:
         self._saved_health: tuple[str, str] | None = None
         self._client = dependencies.open_client(endpoint.url)
         self._pool = ThreadPoolExecutor(CONCURRENCY, thread_name_prefix=endpoint.subscription)
+        self._retry_pool = ThreadPoolExecutor(RETRY_CONCURRENCY, thread_name_prefix=endpoint.subscription)
+        self._slots = Semaphore(CONCURRENCY)
+        self._in_flight: dict[Future[Response | None], Delivery] = {}
 
     def close(self) -> None:
         self._pool.shutdown()
+        self._retry_pool.shutdown()
         self._client.close()
 
     def enqueue(self) -> bool:
         """Queue the next page of events. Return whether the subscription advanced."""
-        if self._store.count_pending(self._endpoint.id) >= MAX_PENDING:
+        limit = MAX_PENDING_WITH_REJECTIONS if self._breaker.has_rejections else MAX_PENDING
+        if self._store.count_pending(self._endpoint.id) >= limit:
             return False
         page = self._feed.read(self._filter, self._position, None)
         if page.position == self._position:
@@ -101,47 +108,68 @@ class EndpointSender:
         return True
 
     def send(self) -> bool:
-        """Send one batch of due deliveries and store the results. Return whether any were attempted."""
+        """Send one batch of due deliveries. Return whether any results were stored.
+
+        A slow request continues in the background, and a later call stores its result.
+        """
         self._lease.check()
-        if not self.active or self._breaker.is_waiting():
-            return False
-        due = self._store.due(self._endpoint.id, BATCH_SIZE)
-        results = self._post_all(due[: self._breaker.grant(len(due))])
+        stored = self._store_results()
+        if self.active and not self._breaker.is_waiting():
+            # Old deliveries may be the cause of the failures, so a new one is the better probe.
+            due = self._store.due(self._endpoint.id, BATCH_SIZE, newest_first=self._breaker.is_tripped)
+            busy = {delivery.subject for delivery in self._in_flight.values()}
+            self._post_all(self._breaker.grant([delivery for delivery in due if delivery.subject not in busy]))
+            stored |= self._store_results()
+        self._save_health()
+        return stored
+
+    def finish(self) -> bool:
+        """Wait for the requests in progress. Return whether any results were stored."""
+        wait(self._in_flight)
+        stored = self._store_results()
+        self._save_health()
+        return stored
+
+    def _post_all(self, deliveries: Sequence[Delivery]) -> None:
+        """Start requests for up to `BATCH_TIME_S`. The deliveries that were not started remain due."""
+        ended = Event()
+        batch = {
+            (self._retry_pool if delivery.attempts else self._pool).submit(self._post, delivery, ended): delivery
+            for delivery in deliveries
+        }
+        wait(batch, BATCH_TIME_S)
+        ended.set()
+        self._in_flight |= {future: delivery for future, delivery in batch.items() if not future.cancel()}
+
+    def _post(self, delivery: Delivery, batch_ended: Event) -> Response | None:
+        """Send a delivery unless its batch has ended. End the batch if the breaker must decide about the rest."""
+        with self._slots:
+            if batch_ended.is_set() or not self._lease.trusted():
+                return None
+            reach("before_webhook_send")
+            response = send_signed(self._client, delivery, self._secrets)
+            if indicates_outage(response) or (delivery.attempts and not response.ok):
+                batch_ended.set()
+            return response
+
+    def _store_results(self) -> bool:
+        """Store the results of the finished requests. Return whether there were any."""
+        finished = [(self._in_flight.pop(future), future.result()) for future in list(self._in_flight) if future.done()]
+        results = [(delivery, response) for delivery, response in finished if response is not None]
         if results:
             reach("after_webhook_send")
             self._store.record([self._conclude(*result) for result in results], self._lease.guard)
             reach("after_webhook_record")
-            self._last_error = next((response.summary for _, response in results if not response.ok), "")
-        if any(response.status == HTTPStatus.GONE for _, response in results):
+        if gone := next((response for _, response in results if response.status == HTTPStatus.GONE), None):
             self._store.set_enabled(self._endpoint.id, "webhook-sender", enabled=False)
-            self.active = False
-        self._save_health()
+            self.active, self._last_error = False, gone.summary
+        elif results and self.active:  # a late result must not hide why the endpoint was disabled
+            self._last_error = next((response.summary for _, response in results if not response.ok), "")
         return bool(results)
-
-    def _post_all(self, deliveries: Sequence[Delivery]) -> list[tuple[Delivery, Response]]:
-        """Send deliveries concurrently. Stop at a failure, so that the breaker decides about the rest."""
-        queue, deadline = deque(deliveries), time.monotonic() + BATCH_TIME_S
-        results = []
-
-        def post_queued() -> None:
-            while self._lease.trusted():
-                try:
-                    delivery = queue.popleft()
-                except IndexError:
-                    return
-                reach("before_webhook_send")
-                response = send_signed(self._client, delivery, self._secrets)
-                results.append((delivery, response))
-                if not response.ok or time.monotonic() > deadline:
-                    queue.clear()
-
-        for future in [self._pool.submit(post_queued) for _ in deliveries[:CONCURRENCY]]:
-            future.result()
-        return results
 
     def _conclude(self, delivery: Delivery, response: Response) -> Attempt:
         """Decide what follows an attempt. As with jobs, an outage does not count toward the retry limit."""
-        self._breaker.report(delivery.subject, response)
+        self._breaker.report(delivery, response)
         if response.ok:
             return Attempt(delivery.id, "delivered", delivery.failures, response.summary)
         retries = self._dependencies.retries
@@ -155,8 +183,8 @@ class EndpointSender:
             self._add_dead_letter(delivery, response)
             return Attempt(delivery.id, "failed", failures, response.summary)
         exponent = min(delivery.attempts + 1, 4) if is_outage else failures
-        wait = retries.wait(exponent, default_rng.random, response.retry_after_s)
-        return Attempt(delivery.id, "pending", failures, response.summary, wait.total_seconds())
+        delay = retries.wait(exponent, default_rng.random, response.retry_after_s)
+        return Attempt(delivery.id, "pending", failures, response.summary, delay.total_seconds())
 
     def _add_dead_letter(self, delivery: Delivery, response: Response) -> None:
         body = delivery.body.encode()

@@ -116,5 +116,6 @@ class WebhookSender:
                         break
                 if not until_idle:
                     self._loop.sleep(max(0.0, next_poll - time.monotonic()))
-                elif not progressed:
+                elif not progressed and not sender.finish():
                     return
+            sender.finish()

@@ -91,7 +91,7 @@ FROM (
     ORDER BY subject, id
 ) first_per_subject
 WHERE due_at <= now()
-ORDER BY attempts, id
+ORDER BY attempts, CASE WHEN %(newest_first)s THEN -id ELSE id END
 LIMIT %(limit)s
 
 -- name: record
