@@ -33,8 +33,8 @@ def recorded(monkeypatch: pytest.MonkeyPatch) -> list[Exchange]:
     exchanges: list[Exchange] = []
     exchange = ConnectionPool._exchange
 
-    def recording(pool: ConnectionPool, request: bytes) -> HttpResponse:
-        response = exchange(pool, request)
+    def recording(pool: ConnectionPool, request: bytes, **options: Any) -> HttpResponse:
+        response = exchange(pool, request, **options)
         head, _, body = request.partition(b"\r\n\r\n")
         first, *lines = head.decode().split("\r\n")
         method, path, _ = first.split(" ")
