@@ -53,6 +53,8 @@ class _WarehouseReport(OrderCommand):
             for number, parcel in view.fulfillments.items()
             if parcel.created and parcel.created.warehouse and not parcel.stood_down
         ]
+        if not view.fulfillments:
+            raise CommandRefused("the order has no parcel, because no stock was allocated to it", field="parcel")
         if len(numbers) != 1:
             raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one", field="parcel")
         return numbers[0]
