@@ -18,13 +18,14 @@ MAX_COLUMNS = 1_000
 
 _LINE_BREAKS = re.compile(r"(?:_x000D_|[\r\n])+")
 _SHEET = re.compile(r"xl/worksheets/[^/]+\.xml")
+# These use no possessive quantifiers, with which Python 3.11.2 (Debian 12) matches too much.
 # A cell without `r` takes its column from the cell before it, which must then stay.
 _EMPTY_CELL = re.compile(
-    rb"<(?:x:)?c\b[^<>]*+(?:(?<=/)>|>(?:<f\b[^<>]*+(?:(?<=/)>|>[^<]*+</f>))?(?:<v ?/>|<v></v>)?</(?:x:)?c>)\s*+"
+    rb"<(?:x:)?c\b[^<>]*(?:(?<=/)>|>(?:<f\b[^<>]*(?:(?<=/)>|>[^<]*</f>))?(?:<v ?/>|<v></v>)?</(?:x:)?c>)\s*"
     rb"(?=<(?:x:)?c r=|</(?:x:)?row>)"
 )
 # Short runs stay, so that rows without `r` keep their numbers.
-_EMPTY_ROWS = re.compile(rb"(?:<(?:x:)?row\b[^<>]*+(?:(?<=/)>|>\s*+</(?:x:)?row>)\s*+){20,}+")
+_EMPTY_ROWS = re.compile(rb"(?:<(?:x:)?row\b[^<>]*(?:(?<=/)>|>\s*</(?:x:)?row>)\s*){20,}")
 
 
 class XlsxLines(TextLines):
