@@ -17,6 +17,8 @@ OTHER_PARSING = {"startswith", "endswith", "removeprefix", "removesuffix", "inde
 NAME_NODES = (ast.Constant, ast.Name, ast.Attribute)
 PROVIDER_PACKAGES = {provider.name: provider.build.__module__.rpartition(".")[0] for provider in PROVIDERS}
 
+pytestmark = pytest.mark.xdist_group("single_owners")  # so that one process parses the source
+
 
 @pytest.fixture(scope="module")
 def owners():

@@ -102,6 +102,7 @@ def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
 
 
 @pytest.mark.parametrize("name", BUGS)
+@pytest.mark.slow
 def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
     seed, expected, module, attribute, mutate = BUGS[name]
     histories = map(generate, range(seed, seed + 1000))

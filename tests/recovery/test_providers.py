@@ -43,6 +43,7 @@ def test_a_resubmitted_order_uses_its_payment_at_stripe(open_shop, restore, kind
 
 @pytest.mark.parametrize("kind", ["checkout", "saved card", "prepaid"])
 @pytest.mark.parametrize("multicapture", [False, True])
+@pytest.mark.slow
 def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_goods(
     open_shop, restore, kind, multicapture
 ):

@@ -67,6 +67,7 @@ def test_the_properties_hold_in_random_histories(batch, capsys):
 
 
 @pytest.mark.parametrize("name", BUGS)
+@pytest.mark.slow
 def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
     first, expected, owner, attribute, mutate = BUGS[name]
     with monkeypatch.context() as patch:

@@ -44,6 +44,7 @@ def test_runs_inject_faults_and_produce_events() -> None:
     assert summary.events > 2_000
 
 
+@pytest.mark.slow
 def test_seed_gives_the_same_trace_in_every_process() -> None:
     expected = [simulate(scenario_for(seed)).fingerprint for seed in SEEDS]
     for hash_seed in ("0", "1"):

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from datetime import timedelta
 from random import Random
 
+import pytest
+
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
@@ -95,6 +97,7 @@ class LowTrafficShop:
             self.seconds += ITERATION_S
 
 
+@pytest.mark.slow
 def test_orders_that_always_fail_become_dead_letters_while_others_are_served() -> None:
     shop = LowTrafficShop()
     shop.simulate(hours=1)
