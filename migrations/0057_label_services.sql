@@ -7,4 +7,5 @@ WHERE tag = 'hold SHIPPING_LABEL';
 
 -- An address hold now shows the carrier's code, which only the events have. The projector recomputes the items.
 UPDATE checkpoints SET position = 0
-WHERE model = 'attention' AND EXISTS (SELECT FROM attention_items_v1 WHERE tag = 'hold INCORRECT_ADDRESS');
+WHERE model = 'attention' AND position IS NOT NULL
+  AND EXISTS (SELECT FROM attention_items_v1 WHERE tag = 'hold INCORRECT_ADDRESS');
