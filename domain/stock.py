@@ -94,11 +94,17 @@ class Receive(Struct, frozen=True, kw_only=True):
 
 
 class Allocate(Struct, frozen=True, kw_only=True):
-    """Allocate units to a parcel. Any backorder of the order must be updated with a separate command."""
+    """Allocate units to a parcel. Any backorder of the order must be updated with a separate command.
+
+    With `additional`, the parcel may already have an allocation. With `ahead_of_queue`, backorders do not count,
+    because the units were the order's a moment ago or have already left.
+    """
 
     fulfillment_id: str
     order_id: str
     quantity: int
+    additional: bool = False
+    ahead_of_queue: bool = False
 
 
 class Backorder(Struct, frozen=True, kw_only=True):
@@ -149,6 +155,10 @@ class Stock(Struct, frozen=True, kw_only=True):
     backordered: int = 0
     allocations: Mapping[str, int] = field(default_factory=dict)
     backorders: Mapping[str, int] = field(default_factory=dict)
+
+    def unallocated(self) -> int:
+        """Return the quantity on hand that belongs to no parcel."""
+        return self.on_hand - self.allocated
 
     def available(self) -> int:
         """Return the quantity available to a new order. Negative if backorders exceed the unallocated stock."""
@@ -247,11 +257,11 @@ def evolve(stock: Stock, event: StockEvent) -> Stock:
 
 
 def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
-    if command.fulfillment_id in stock.allocations:
+    if command.fulfillment_id in stock.allocations and not command.additional:
         return []
     if command.quantity <= 0:
         raise CommandRefused("must be at least 1", field="quantity")
-    if command.quantity > stock.available_to(command.order_id):
+    if command.quantity > (stock.unallocated() if command.ahead_of_queue else stock.available_to(command.order_id)):
         raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
     return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
 

@@ -88,6 +88,19 @@ def by_line(units: Iterable[Units]) -> Counter[int]:
     return total
 
 
+def add_units(units: Sequence[Units], added: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the sum, with one entry for each line."""
+    if not added:
+        return tuple(units)
+    skus, total = {item.line: item.sku for item in (*units, *added)}, by_line((*units, *added))
+    return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(total.items())])
+
+
+def common_units(units: Sequence[Units], other: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the part of `units` that is also in `other`."""
+    return subtract_units(units, subtract_units(units, other))
+
+
 def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Units, ...]:
     """Subtract `removed` from `units`, omitting lines that reach zero."""
     to_remove: Counter[int] = Counter()

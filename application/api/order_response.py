@@ -10,14 +10,12 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
-from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.manual_responses import MANUAL
-from orderwright.domain.streams import fulfillment_stream
 from orderwright.domain.values import Units, by_line
 
 TrackingUrl = Callable[[str, str], str]
@@ -49,7 +47,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         captured=balance(view).received,
         refunded=summary.refunded,
         lines=_lines(view),
-        parcels=tuple(_parcel(view, events, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
+        parcels=tuple(_parcel(view, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
         returns=tuple(return_entry(view, number) for number in view.returns.by_number),
         replacement_for=decode_id(view.returns.link.order_id) if view.returns.link else None,
         original_order_id=decode_id(view.paid_order_id()) if view.returns.link else None,
@@ -80,13 +78,8 @@ def _lines(view: OrderView) -> tuple[OrderLine, ...]:
     )
 
 
-def _parcel(
-    view: OrderView, events: Sequence[RecordedEvent], row: Mapping[str, Any], tracking_url: TrackingUrl
-) -> Parcel:
-    parcel, status = view.fulfillments[row["number"]], _PARCEL_STATUSES.get(row["state"], row["state"])
-    for item in events if parcel.sent_anyway else ():
-        if isinstance(item.event, SentAnyway) and item.stream == fulfillment_stream(view.order_id, row["number"]):
-            parcel = parcel.as_reported(item.event)
+def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) -> Parcel:
+    parcel, status = view.fulfillments[row["number"]].as_shipped(), _PARCEL_STATUSES.get(row["state"], row["state"])
     if status == "picking" and row.get("ready_for_pickup"):
         status = "ready_for_pickup"
     tracking = (parcel.tracking or "") if parcel.is_numbered and status != "cancelled" else ""

@@ -15,9 +15,8 @@ from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
-from orderwright.domain.process import OrderView, extend
-from orderwright.domain.process.steps.context import Changes, Context, require_placed
-from orderwright.domain.streams import order_id_of
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.context import Changes, Context, after, require_placed
 from orderwright.domain.values import Units
 
 T = TypeVar("T")
@@ -55,11 +54,7 @@ class Transition:
     @classmethod
     def of(cls, before: OrderView, changes: Changes) -> "Transition":
         """Apply the changes to the order. `events` also includes those of stock and of linked orders."""
-        after = before
-        for stream, events in changes:
-            if order_id_of(stream) == before.order_id:
-                after = extend(after, stream, events)  # type: ignore[arg-type]
-        return cls(before, [(stream, event) for stream, events in changes for event in events], after)
+        return cls(before, [(stream, event) for stream, events in changes for event in events], after(before, changes))
 
     def find(self, kind: type[T], stream: str | None = None) -> list[T]:
         """Return the events of one type, optionally of one stream only."""

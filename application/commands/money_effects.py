@@ -1,9 +1,11 @@
 """Calculate the charges and refunds that result when a parcel ships, goods are cancelled or an order hold ends."""
 
 from collections import Counter
+from collections.abc import Sequence
 
 from orderwright.application.commands.command import Transition
 from orderwright.application.commands.result import Effect
+from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.capture_amounts import value_cancelled, value_handed_over, value_remaining
@@ -11,12 +13,17 @@ from orderwright.domain.process.payment_balance import balance, refunds_due
 from orderwright.domain.process.payment_forecast import funding, to_charge, to_refund, to_release
 from orderwright.domain.process.scheduling import defers_capture
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, Units
 
 
-def of_shipment(change: Transition) -> Effect:
-    """Return how a parcel is paid. The last parcel also triggers the captures that were deferred."""
-    view, shipped = change.before, value_handed_over(change.after).amount
+def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
+    """Return how a parcel is paid, including the unplanned units that a worker will accept.
+
+    The last parcel also triggers the captures that were deferred.
+    """
+    view, shipped = change.before, value_handed_over(change.after, accepted).amount
+    if not accepted and not change.find(HandedOver):
+        return Effect()
     paid = funding(view, shipped)
     if defers_capture(change.after):
         now, later = 0, paid.charged

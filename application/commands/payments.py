@@ -13,12 +13,14 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
-from orderwright.domain.process.capture_amounts import parcel_value
+from orderwright.domain.process.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.payment_sync import is_explained
 from orderwright.domain.process.steps import refunds, unpaid_parcels
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
-from orderwright.domain.values import Money, by_line
+from orderwright.domain.process.steps.surplus_acceptance import accept_cancelled
+from orderwright.domain.process.surplus import cancelled_surplus
+from orderwright.domain.values import Money, Units, by_line
 
 
 class Collection(StrEnum):
@@ -178,9 +180,12 @@ class ChangePaymentToken(OrderCommand):
         return {"token": parse_token(self.token)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        changes = on_order(view, orders.ChangePaymentToken(token=self.token, by=context.actor, at=context.now))
+        unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
+        changes = on_order(
+            view, orders.ChangePaymentToken(token=self.token, by=context.actor, at=context.now, unpaid=unpaid)
+        )
         view = Transition.of(view, changes).after
-        if changes and unpaid_parcels.unpaid_parcel_numbers(view) and view.payment.open is None:
+        if changes and unpaid and view.payment.open is None:
             changes += unpaid_parcels.reauthorize(view, by=context.actor, note="", now=context.now)
         return changes
 
@@ -195,6 +200,8 @@ class ChangePaymentToken(OrderCommand):
 class CollectPayment(OrderCommand):
     """Resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount.
 
+    If no payment has failed, this applies to the goods that shipped after their cancellation.
+
     Args:
         order_id: The shop's order ID.
         how: How to resolve the unpaid amount.
@@ -202,7 +209,7 @@ class CollectPayment(OrderCommand):
     """
 
     operation = "collect"
-    records = (payments.ParcelSettled, payments.AuthorizationExpiring, orders.HoldReleased)
+    records = (payments.ParcelSettled, payments.AuthorizationExpiring, orders.HoldReleased, orders.AssignmentExtended)
 
     how: Collection = Collection.AGAIN
     note: str = ""
@@ -212,19 +219,32 @@ class CollectPayment(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         note = context.encrypt(view, self.note)
+        how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
+        if cancelled_surplus(view) and not unpaid_parcels.unpaid_parcel_numbers(view):
+            settlement = None if self.how is Collection.AGAIN else how
+            return accept_cancelled(view, settlement, context, by=context.actor, note=note)
         if self.how is Collection.AGAIN:
             return unpaid_parcels.reauthorize(view, by=context.actor, note=note, now=context.now)
-        how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
         return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
         amount = _unpaid_amount(change.before)
-        return Effect(captured=amount) if self.how is Collection.AGAIN else Effect(settled=amount)
+        units: tuple[Units, ...] = ()
+        if accepted := change.find(orders.AssignmentExtended):
+            before, after = value_handed_over(change.before), value_handed_over(change.after)
+            amount = Money(amount=after.amount - before.amount, currency=after.currency)
+            units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
+        return (
+            Effect(units=units, captured=amount)
+            if self.how is Collection.AGAIN
+            else Effect(units=units, settled=amount)
+        )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if settled := earlier.find(payments.ParcelSettled):
             return settled[0].how == self.how.value
-        return self.how is Collection.AGAIN or not unpaid_parcels.unpaid_parcel_numbers(earlier.before)
+        was_charged = earlier.find(orders.AssignmentExtended) or unpaid_parcels.unpaid_parcel_numbers(earlier.before)
+        return self.how is Collection.AGAIN or not was_charged
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -81,7 +81,7 @@ class Effect:
     replacement_id: str | None = None
     """The ID of the linked order that an exchange or a reshipment creates."""
     unbilled: bool = False
-    """True if the parcel shipped after it was cancelled, so the customer is not charged for it."""
+    """True if units shipped after their cancellation or twice, so the customer is not charged for them."""
 
     def __str__(self) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""

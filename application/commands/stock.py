@@ -94,7 +94,8 @@ class ReceiveStock(StockCommand):
 class AdjustStock(StockCommand):
     """Correct the stock on hand: add units that were found, or write off lost units with a negative quantity.
 
-    If too few units remain for all orders, the newest orders lose their allocated stock first.
+    If too few units remain for all orders, the orders that have progressed least lose their allocated stock first.
+    Units in packed parcels count as on hand until the parcels are reported as shipped.
 
     Args:
         warehouse: The warehouse ID.

@@ -3,32 +3,31 @@
 Workers never see a partial update. A write-off also updates the orders to which the stock was allocated.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from orderwright.application.commands.command import Transition
 from orderwright.application.commands.event_writer import append, request_for
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.engine.batch_processor import BatchProcessor, TransactionalStore
+from orderwright.application.engine.batch_processor import TransactionalStore
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
-from orderwright.domain.process import Policy, stock_stream
+from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.steps import Context
-from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere
-from orderwright.domain.process.steps.stock_losses import allocations_to_remove, is_parcel_locked, short_pick
+from orderwright.domain.process.steps import stock_losses as losses
+from orderwright.domain.process.steps.context import Changes, StockBook, after, backordered_elsewhere
 from orderwright.domain.streams import fulfillment_number, split_fulfillment_id, warehouse_and_sku
 
-if TYPE_CHECKING:
-    from orderwright.application.engine.order_runner import LoadedOrder
-    from orderwright.domain.process.steps.context import Changes
-
 MAX_ORDERS = 1_000  # per transaction
+PAGE_SIZE = 100
 
 
 class Booking(NamedTuple):
@@ -90,6 +89,16 @@ def at_other_warehouses(stream: str, warehouses: Sequence[str]) -> list[str]:
     return [other for warehouse in warehouses if (other := stock_stream(warehouse, sku)) != stream]
 
 
+class _LossPlan(NamedTuple):
+    """The units that each parcel loses, and a packed parcel that a count may have missed."""
+
+    lost: Mapping[str, int]
+    missed: str | None
+
+    def parcels(self) -> list[str]:
+        return list(dict.fromkeys([*self.lost, *filter(None, [self.missed])]))
+
+
 class StockLoss:
     """One attempt to store a negative stock adjustment."""
 
@@ -98,65 +107,71 @@ class StockLoss:
         self._policy = policy
         self._stream = stream
         self._adjust = adjust
-        self._orders: dict[str, LoadedOrder] = {}
+        self._views: dict[str, OrderView] = {}
 
     def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append and return a request per affected order and one for the stock. An error leaves nothing written."""
         unlocked = cache.book([self._stream])
-        self._lost_allocations(unlocked[self._stream])  # loads the orders to lock
-        locked, version = list(self._orders), unlocked.version(self._stream)
+        locked, version = _order_ids(self._plan(unlocked[self._stream]).parcels()), unlocked.version(self._stream)
         with self._store.transaction() as transaction:
             book = cache.locked_book(transaction, [self._stream], extra_locks=[f"command {meta.command_id}", *locked])
-            lost = self._lost_allocations(book[self._stream])
-            if len(self._orders) > len(locked):  # the loss now affects orders that are not locked
+            plan = self._plan(book[self._stream])
+            if not set(_order_ids(plan.parcels())) <= set(locked):
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
-            requests = self._requests(book, lost, meta)
-            booking = Booking(requests, [request.lock for request in requests if request.lock != self._stream])
+            booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost))
             check(booking)
             if not dry_run:
-                append(transaction, requests)
+                append(transaction, booking.requests)
         return booking
 
-    def _lost_allocations(self, stock: stocks.Stock) -> dict[str, int]:
-        """Return the units to take from each parcel, skipping those that can no longer change."""
-        spared: set[str] = set()
-        while True:
-            found = allocations_to_remove(stock, self._adjust, spared)
-            self._load({split_fulfillment_id(name)[0] for name in found})
-            fixed = {
-                name
-                for name in found
-                if is_parcel_locked(self._orders[split_fulfillment_id(name)[0]].view, fulfillment_number(name))
-            }
-            if not fixed:
-                return found
-            spared |= fixed
-
-    def _load(self, order_ids: set[str]) -> None:
-        missing = sorted(order_ids - self._orders.keys())
-        if len(missing) + len(self._orders) > MAX_ORDERS:
+    def _plan(self, stock: stocks.Stock) -> _LossPlan:
+        """Read orders, newest first, until those that have not progressed at all cover the shortage."""
+        parcels, uncovered = list(stock.allocations), losses.shortage_of(stock, self._adjust)
+        progress = self._progress(parcels[:PAGE_SIZE])  # if any parcel is packed, one of the oldest is
+        for page in batches(reversed(parcels), PAGE_SIZE):
+            if uncovered <= 0:
+                break
+            progress |= self._progress(page)
+            uncovered -= sum(stock.allocations[name] for name in page if progress[name] is losses.Progress.PLANNED)
+        lost = losses.allocations_to_remove(stock, self._adjust, progress)
+        if len(_order_ids(lost)) > MAX_ORDERS:
             raise CommandRefused(
                 f"this stock reduction affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments",
                 field="quantity",
             )
-        self._orders |= BatchProcessor(self._store, self._policy, ()).reload_many(missing)
+        return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, progress, lost))
 
-    def _requests(self, book: StockBook, lost: Mapping[str, int], meta: Meta) -> list[AppendRequest]:
-        by_order: dict[str, dict[int, int]] = {}
-        for fulfillment_id, quantity in lost.items():
-            order_id, number = split_fulfillment_id(fulfillment_id)
-            by_order.setdefault(order_id, {})[number] = quantity
-        requests = [self._order_request(order_id, parcels, book, meta) for order_id, parcels in by_order.items()]
+    def _progress(self, parcels: Sequence[str]) -> dict[str, losses.Progress]:
+        if unread := [order_id for order_id in _order_ids(parcels) if order_id not in self._views]:
+            self._views |= {view.order_id: view for view in read_views(self._store, unread)}
+        owners = {name: split_fulfillment_id(name) for name in parcels}
+        return {name: losses.progress_of(self._views[order_id], number) for name, (order_id, number) in owners.items()}
+
+    def _requests(self, book: StockBook, plan: _LossPlan, meta: Meta) -> list[AppendRequest]:
+        by_order: dict[str, list[str]] = {}
+        for name in plan.parcels():
+            by_order.setdefault(split_fulfillment_id(name)[0], []).append(name)
+        requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
         events = [(self._stream, event) for event in stocks.decide(self._adjust, book[self._stream])]
-        return [*requests, AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta)]
+        stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta)
+        return [*(request for request in requests if request.events), stock]
 
-    def _order_request(self, order_id: str, parcels: Mapping[int, int], book: StockBook, meta: Meta) -> AppendRequest:
-        view, version = self._orders[order_id].view, book.version(self._stream)
+    def _order_request(
+        self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
+    ) -> AppendRequest:
+        version, (_, sku) = book.version(self._stream), warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
-        _, sku = warehouse_and_sku(self._stream)
         changes: Changes = ()
-        for number, quantity in parcels.items():
-            changes += short_pick(Transition.of(view, changes).after, number, sku, quantity, self._adjust, context)
-        meta = replace(meta, command_id=f"{meta.command_id} {order_id}", correlation_id=order_id)
+        for name in parcels:
+            number = fulfillment_number(name)
+            if name in plan.lost:
+                changes += losses.short_pick(after(view, changes), number, sku, plan.lost[name], self._adjust, context)
+            if name == plan.missed:
+                changes += losses.question_count(after(view, changes), number, sku, self._adjust, context)
+        meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)
         return request_for(Transition.of(view, changes), self._policy, meta, {self._stream: version})
+
+
+def _order_ids(parcels: Iterable[str]) -> list[str]:
+    return sorted({split_fulfillment_id(name)[0] for name in parcels})

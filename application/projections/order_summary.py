@@ -14,6 +14,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.streams import fulfillment_number
+from orderwright.domain.values import Units
 
 Parcel = dict[str, Any]
 ParcelStatusEvent = (
@@ -23,7 +24,7 @@ ParcelStatusEvent = (
     | parcels.PickWithdrawn
     | parcels.ReadyForPickup
     | parcels.TrackingNamed
-    | parcels.SentAnyway
+    | parcels.TrackingCorrected
     | parcels.HandedOver
     | parcels.Delivered
     | parcels.Undelivered
@@ -180,7 +181,13 @@ def _address_changed(row: OrderSummary, event: orders.ShippingAddressChanged) ->
     row.country, row.risk = event.country, None
 
 
-def _closed(row: OrderSummary, event: orders.OrderClosed) -> None:
+def _assignment_extended(row: OrderSummary, event: orders.AssignmentExtended) -> None:
+    row.units_backordered = sum(backorder.units.quantity for backorder in event.backorders)
+    if event.was_cancelled:
+        row.units_cancelled -= _count(event.added.units)
+
+
+def _closed(row: OrderSummary, event: orders.OrderClosed | orders.OutcomeCorrected) -> None:
     row.outcome = event.outcome
 
 
@@ -292,8 +299,8 @@ def _parcel_status_changed(row: OrderSummary, number: int, event: ParcelStatusEv
     match event:
         case parcels.LabelPurchased(carrier=carrier, tracking=tracking):
             parcel.update(carrier=carrier, tracking=tracking)
-        case parcels.TrackingNamed(carrier=carrier, tracking=tracking):
-            parcel.update(carrier=carrier, tracking=tracking)
+        case parcels.TrackingNamed() | parcels.TrackingCorrected():
+            parcel.update(carrier=event.carrier, tracking=event.tracking)
         case parcels.PickStarted(due=due):
             parcel["due"] = due.isoformat()
             parcel.pop("ready_for_pickup", None)
@@ -325,7 +332,6 @@ _STATES: Mapping[type[ParcelStatusEvent], str] = {
     parcels.HandedOver: "handed_over",
     parcels.Delivered: "delivered",
     parcels.StoodDown: "stood_down",
-    parcels.SentAnyway: "sent_anyway",
 }
 
 
@@ -333,6 +339,42 @@ def _units_removed(
     row: OrderSummary, number: int, event: parcels.UnitsTakenOut | parcels.ShortPicked | parcels.UnitsSplitOff
 ) -> None:
     _parcel(row, number)["units"] -= sum(line.quantity for line in event.units)
+
+
+def _units_restored(row: OrderSummary, number: int, event: parcels.UnitsRestored) -> None:
+    _parcel(row, number)["units"] += _count(event.units)
+
+
+def _sent_anyway(row: OrderSummary, number: int, event: parcels.SentAnyway) -> None:
+    parcel = _parcel(row, number)
+    if parcel["state"] == "sent_anyway":
+        parcel["units"] += _count(event.units)
+    elif parcel["state"] == "stood_down":
+        parcel["state"] = "sent_anyway"
+        if event.units:
+            parcel.update(units=_count(event.units), carrier=event.carrier, tracking=event.tracking)
+
+
+def _shipment_accepted(row: OrderSummary, number: int, event: parcels.ShipmentAccepted) -> None:
+    parcel, units = _parcel(row, number), _count(event.units)
+    row.parcels += number == event.source
+    row.units_shipped += units
+    parcel.update(units=units, carrier=event.carrier, tracking=event.tracking)
+    if parcel["state"] == "delivered":
+        row.units_delivered += units
+    else:
+        parcel["state"] = "handed_over"
+
+
+def _delivery_withdrawn(row: OrderSummary, number: int, event: parcels.DeliveryWithdrawn) -> None:
+    parcel = _parcel(row, number)
+    if parcel["state"] == "delivered" and not event.unbilled:
+        row.units_delivered -= parcel["units"]
+    parcel["state"] = "sent_anyway" if event.unbilled else "handed_over"
+
+
+def _count(units: Iterable[Units]) -> int:
+    return sum(item.quantity for item in units)
 
 
 def _parcel(row: OrderSummary, number: int) -> Parcel:
@@ -369,7 +411,9 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     orders.CancellationRefused: _cancellation_refused,
     orders.LinesCancelled: _lines_cancelled,
     orders.ShippingAddressChanged: _address_changed,
+    orders.AssignmentExtended: _assignment_extended,
     orders.OrderClosed: _closed,
+    orders.OutcomeCorrected: _closed,
     payments.Authorized: _authorized,
     payments.Captured: _captured,
     payments.CaptureFailed: _capture_failed,
@@ -389,6 +433,10 @@ _PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = 
     parcels.FulfillmentCreated: _parcel_created,
     **dict.fromkeys(get_args(ParcelStatusEvent), _parcel_status_changed),
     **dict.fromkeys([parcels.UnitsTakenOut, parcels.ShortPicked, parcels.UnitsSplitOff], _units_removed),
+    parcels.UnitsRestored: _units_restored,
+    parcels.SentAnyway: _sent_anyway,
+    parcels.ShipmentAccepted: _shipment_accepted,
+    parcels.DeliveryWithdrawn: _delivery_withdrawn,
 }
 DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_CHANGES, *_PARCEL_CHANGES})
 _PAYLOAD_IGNORED = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES

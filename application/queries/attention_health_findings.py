@@ -28,6 +28,8 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.DISCARDED: HealthCheck("discarded letters"),
     Kind.UNPAID: HealthCheck("sent, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
     Kind.SHIPPED_AFTER_CANCEL: HealthCheck("sent anyway", "fail"),
+    Kind.PARCEL_CHECK: HealthCheck("parcel checks"),
+    Kind.STOCK_CHECK: HealthCheck("stock checks"),
     Kind.MONEY_OWED: HealthCheck("money owed"),
     Kind.SHORTFALL: HealthCheck("shortfalls"),
     Kind.DISPUTE: HealthCheck("disputes"),

@@ -64,11 +64,11 @@ def _rows(
 ) -> Iterator[ShipmentRow]:
     _, order_id, number = parse_stream(recorded.stream)
     event, warehouse = recorded.event, parcel.created.warehouse if parcel.created else ""
-    carrier, tracking = (parcel.carrier, parcel.tracking or "") if parcel.is_numbered else ("", "")
-    if isinstance(event, SentAnyway) and event.tracking not in {"", parcel.tracking}:
-        carrier, tracking = event.carrier, event.tracking
+    shown = parcel.as_shipped()
+    carrier, tracking = (shown.carrier, shown.tracking or "") if shown.is_numbered else ("", "")
+    is_unplanned = isinstance(event, SentAnyway)
     line_ids = {line.number: line.line_id for line in orders[order_id].lines}
-    for units in parcel.units:
+    for units in (event.units or parcel.last_units) if is_unplanned else parcel.units:
         yield ShipmentRow(
             date=period.day_of(recorded),
             order_id=decode_id(order_id),

@@ -39,6 +39,8 @@ class CreateReturn(OrderCommand):
         override_window: Accept the return although the return window has ended.
         warehouse: Where the customer sends the goods. Defaults to the warehouse that shipped them.
         note: An explanation, stored in the order's history.
+        unbilled: Take back goods that shipped after their cancellation or twice. They are not refunded. This is
+            assumed if the order has no other goods to return.
     """
 
     operation = "return"
@@ -51,6 +53,7 @@ class CreateReturn(OrderCommand):
     override_window: bool = False
     warehouse: str = ""
     note: str = ""
+    unbilled: bool = False
 
     def validate(self) -> dict[str, object]:
         if self.warehouse:
@@ -63,7 +66,8 @@ class CreateReturn(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number, quantities, window = view.returns.next_number(), self._quantities(view), context.policy.return_window
-        late = quantities - eligibility.units_within_window(view, window, context.now)
+        unbilled = self._is_unbilled(view)
+        late = quantities - (quantities if unbilled else eligibility.units_within_window(view, window, context.now))
         requested = returns.ReturnRequested(
             number=number,
             units=eligibility.units_of(view, quantities),
@@ -75,10 +79,9 @@ class CreateReturn(OrderCommand):
             by=context.actor,
             note=context.encrypt(view, self.note),
             at=context.now,
+            unbilled=unbilled,
         )
-        commands: list[returns.ReturnCommand] = [
-            returns.Open(opened=requested, available=eligibility.returnable_units(view))
-        ]
+        commands: list[returns.ReturnCommand] = [returns.Open(opened=requested, available=self._available(view))]
         if self.approve:
             approved = returns.ReturnApproved(number=number, by=context.actor, note="", at=context.now)
             commands.append(returns.Review(decision=approved))
@@ -99,12 +102,20 @@ class CreateReturn(OrderCommand):
         return Effect(return_number=view.returns.next_number(), units=with_skus(view, self._quantities(view)))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        same_units = by_line(earlier.find(returns.ReturnRequested)[0].units) == self._quantities(earlier.before)
+        requested, view = earlier.find(returns.ReturnRequested)[0], earlier.before
+        same_units = (by_line(requested.units), requested.unbilled) == (self._quantities(view), self._is_unbilled(view))
         options = bool(earlier.find(returns.ReturnApproved)), bool(earlier.find(returns.ReturnLabelRequested))
         return same_units and options == (self.approve, self.label)
 
     def _quantities(self, view: OrderView) -> Counter[int]:
-        return by_line(as_units(self.lines)) or eligibility.returnable_units(view)
+        return by_line(as_units(self.lines)) or self._available(view)
+
+    def _available(self, view: OrderView) -> Counter[int]:
+        return eligibility.unbilled_units(view) if self._is_unbilled(view) else eligibility.returnable_units(view)
+
+    def _is_unbilled(self, view: OrderView) -> bool:
+        lines, returnable = by_line(as_units(self.lines)), eligibility.returnable_units(view)
+        return self.unbilled or bool(eligibility.unbilled_units(view) and not (lines or returnable) & returnable)
 
 
 @dataclass(frozen=True, kw_only=True)

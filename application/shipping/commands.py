@@ -16,8 +16,10 @@ from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
-from orderwright.domain.process.steps import picking
+from orderwright.domain.process.goods_checks import questioned_units
+from orderwright.domain.process.steps import departures, picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_order, parcel_stock
+from orderwright.domain.process.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
 from orderwright.domain.values import by_line
 
@@ -55,6 +57,13 @@ class _WarehouseReport(OrderCommand):
         ]
         if not view.fulfillments:
             raise CommandRefused("the order has no parcel, because no stock was allocated to it", field="parcel")
+        if doubtful := [
+            n for n, p in view.fulfillments.items() if p.stood_down and questioned_units(view, n, "shortage")
+        ]:
+            raise CommandRefused(
+                f"parcel {doubtful[0]} was cancelled after it could have been packed: specify which parcel you mean",
+                field="parcel",
+            )
         if len(numbers) != 1:
             raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one", field="parcel")
         return numbers[0]
@@ -67,20 +76,32 @@ class _WarehouseReport(OrderCommand):
 class ShipParcel(_WarehouseReport):
     """Report a parcel as shipped. For a partial shipment, pass `lines`; the other units move to a new parcel.
 
+    Report what really left, also if the parcel was cancelled or units were removed from it. Units that the order
+    still has to ship then do not ship again. A second report with other data is refused, unless it adds such units
+    or is a correction.
+
     Args:
         order_id: The shop's order ID.
         parcel: The parcel's number. May be omitted if the order has only one.
         tracking: The tracking number, if it differs from the label's.
         carrier: The carrier's name.
         lines: Shipped quantities by line number (from 1), such as `{2: 1}`.
+        correct: Replace the tracking number or the carrier of a parcel that is already recorded as shipped.
     """
 
     operation = "shipped"
-    records = (fulfillments.HandedOver, fulfillments.SentAnyway, fulfillments.TrackingNamed)
+    records = (
+        fulfillments.HandedOver,
+        fulfillments.SentAnyway,
+        fulfillments.TrackingNamed,
+        fulfillments.TrackingCorrected,
+        fulfillments.ContentsConfirmed,
+    )
 
     tracking: str = ""
     carrier: str = ""
     lines: Lines | None = None
+    correct: bool = False
 
     def validate(self) -> dict[str, object]:
         names = {"tracking": (self.tracking or "").strip(), "carrier": (self.carrier or "").strip()}
@@ -89,9 +110,15 @@ class ShipParcel(_WarehouseReport):
                 raise CommandRefused(
                     "must be at most 64 letters, digits, spaces, dots, underscores, slashes or hyphens", field=name
                 )
+        if self.correct and (self.lines or not any(names.values())):
+            raise CommandRefused("a correction needs a tracking number or a carrier, and no lines", field="correct")
         return {**super().validate(), **names, "lines": checked_lines(self.lines)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if self.correct:
+            return mark_shipped.correct_tracking(
+                view, self._number(view), context, by=context.actor, tracking=self.tracking, carrier=self.carrier
+            )
         return mark_shipped.report_shipment(
             view,
             self._number(view),
@@ -103,19 +130,28 @@ class ShipParcel(_WarehouseReport):
         )
 
     def effect(self, change: Transition) -> Effect:
-        number, unbilled = self._number(change.before), bool(change.find(fulfillments.SentAnyway))
+        number = self._number(change.before)
+        if not change.find(fulfillments.HandedOver) and not change.find(fulfillments.SentAnyway):
+            return Effect(parcel=number)
+        accepted = owed_surplus(change.after).get(number, ()) if change.find(fulfillments.SentAnyway) else ()
         return replace(
-            Effect(unbilled=True) if unbilled else money_effects.of_shipment(change),
+            money_effects.of_shipment(change, accepted),
             parcel=number,
-            units=with_skus(change.before, by_line(change.after.fulfillments[number].units)),
+            units=with_skus(change.before, by_line(change.after.fulfillments[number].shipped_units())),
+            unbilled=number in unbilled_surplus(change.after),
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if not any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records):
             return False
         number = self._number(earlier.before)
-        requested = as_units(self.lines) or earlier.before.fulfillments[number].units
-        return by_line(requested) == by_line(earlier.after.fulfillments[number].units)
+        before, after = earlier.before.fulfillments[number], earlier.after.fulfillments[number]
+        if mark_shipped.has_other_tracking(after, self.tracking, self.carrier):
+            return False
+        requested = as_units(self.lines) or (
+            before.shipped_units() if before.has_left() else before.units or before.last_units
+        )
+        return by_line(requested) == by_line(after.shipped_units())
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -125,7 +161,7 @@ class _PickupReport(_WarehouseReport):
     def _checked_number(self, view: OrderView) -> int:
         """Return the parcel's number. Raise `CommandRefused` if staff must not give the parcel to the customer."""
         number = self._number(view)
-        parcel = picking.require_parcel(view, number)
+        parcel = departures.require_parcel(view, number)
         if not parcel.is_pickup():
             raise CommandRefused(
                 f"parcel {number} is not for store pickup, so pickup actions do not apply; when the parcel leaves "
@@ -141,7 +177,7 @@ class _PickupReport(_WarehouseReport):
     def effect(self, change: Transition) -> Effect:
         number = self._number(change.before)
         return replace(
-            money_effects.of_shipment(change) if change.find(fulfillments.HandedOver) else Effect(),
+            money_effects.of_shipment(change),
             parcel=number,
             units=with_skus(change.before, by_line(change.after.fulfillments[number].units)),
         )
@@ -236,6 +272,7 @@ class RecordDelivery(OrderCommand):
         order_id: The shop's order ID.
         parcel: The parcel's number.
         outcome: Whether it was delivered, lost or returned.
+        correct: Replace another outcome that is already recorded. Refunds and replacements are not undone.
     """
 
     operation = "delivery"
@@ -243,6 +280,7 @@ class RecordDelivery(OrderCommand):
 
     parcel: int
     outcome: DeliveryOutcome
+    correct: bool = False
 
     def validate(self) -> dict[str, object]:
         return {"parcel": positive(self.parcel, "parcel"), "outcome": one_of(DeliveryOutcome, self.outcome, "outcome")}
@@ -254,19 +292,28 @@ class RecordDelivery(OrderCommand):
             )
         parcel = view.fulfillments[self.parcel]
         recorded = "delivered" if parcel.delivered else parcel.undelivered
+        commands: list[fulfillments.FulfillmentCommand] = []
         if recorded and recorded != self.outcome.value:
-            raise CommandRefused(
-                f"parcel {self.parcel} is already recorded as {recorded}, and that outcome is final. You can "
-                "still send a replacement (`parcels reship`), refund the customer (`parcels refund`) or record "
-                "returned goods (`returns receive`)"
-            )
+            self._require_correction(view, recorded)
+            withdrawn = fulfillments.DeliveryWithdrawn(unbilled=parcel.sent_anyway, by=context.actor, at=context.now)
+            commands.append(fulfillments.Record(event=withdrawn))
         if self.outcome is DeliveryOutcome.DELIVERED:
-            return on_fulfillment(view, self.parcel, fulfillments.RecordDelivered(at=context.now))
+            return on_fulfillment(view, self.parcel, *commands, fulfillments.RecordDelivered(at=context.now))
         fate: fulfillments.Fate = "lost" if self.outcome is DeliveryOutcome.LOST else "returned"
-        return on_fulfillment(view, self.parcel, fulfillments.RecordUndelivered(fate=fate, at=context.now))
+        return on_fulfillment(view, self.parcel, *commands, fulfillments.RecordUndelivered(fate=fate, at=context.now))
+
+    def _require_correction(self, view: OrderView, recorded: str) -> None:
+        departures.require_parcel(view, self.parcel)  # digital goods have no other outcome
+        if not self.correct:
+            raise CommandRefused(
+                f"parcel {self.parcel} is already recorded as {recorded}; if that is wrong, repeat this report as a "
+                "correction. You can also send a replacement (`parcels reship`), refund the customer (`parcels "
+                "refund`) or record returned goods (`returns receive`)",
+                field="correct",
+            )
 
     def effect(self, change: Transition) -> Effect:
-        units = by_line(change.before.fulfillments[self.parcel].units)
+        units = by_line(change.before.fulfillments[self.parcel].shipped_units())
         return Effect(parcel=self.parcel, units=with_skus(change.before, units))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:

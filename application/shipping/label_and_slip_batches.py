@@ -27,7 +27,7 @@ from orderwright.application.shipping.pick_list import PickListQuery, pick_list_
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.picking import require_parcel
+from orderwright.domain.process.steps.departures import require_parcel
 from orderwright.domain.streams import fulfillment_stream
 
 

@@ -9,7 +9,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.process.steps.picking import require_parcel
+from orderwright.domain.process.steps.departures import require_parcel
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import fulfillment_id

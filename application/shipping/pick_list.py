@@ -16,6 +16,7 @@ from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.surplus import owed_surplus
 from orderwright.domain.values import Address
 
 if TYPE_CHECKING:
@@ -82,7 +83,7 @@ class PickListQuery:
         return pick_list_entry(view, number, REDACTED)
 
 
-def reason_not_to_ship(view: OrderView, number: int) -> str:
+def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - one case per reason
     """Return why a parcel must stay in the warehouse, or an empty string."""
     parcel = view.fulfillments[number]
     if parcel.handed_over:
@@ -91,6 +92,10 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:
         return "the parcel was cancelled"
     if view.order.cancelling:
         return "the order is being cancelled"
+    if view.order.is_incomplete():
+        return "the order ships complete, and some units are missing"
+    if owed_surplus(view):
+        return "its goods may have left in another parcel"
     if parcel.tracking and parcel.address != view.order.address:
         return "the address has changed, so the parcel needs a new label"
     return "the order is on hold" if view.order.holds else ""

@@ -4,7 +4,16 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from orderwright.domain.fulfillment.events import Fate, Sender
+from orderwright.domain.fulfillment.events import (
+    CheckRequested,
+    ContentsConfirmed,
+    DeliveryWithdrawn,
+    Fate,
+    Sender,
+    ShipmentAccepted,
+    TrackingCorrected,
+    UnitsRestored,
+)
 from orderwright.domain.shipping import CustomsEntry, Size
 from orderwright.domain.values import Money, Units
 
@@ -114,12 +123,22 @@ class SplitOff(Struct, frozen=True, kw_only=True):
 
 
 class ReportShipped(Struct, frozen=True, kw_only=True):
-    """Record that the parcel left the warehouse. An empty `tracking` means the number on the purchased label."""
+    """Record that the parcel left the warehouse. An empty `tracking` means the number on the purchased label.
+
+    `unplanned` are the units that left although the parcel was cancelled or they had been removed from it.
+    """
 
     tracking: str
     carrier: str
     by: str
     at: datetime
+    unplanned: tuple[Units, ...] = ()
+
+
+class Record(Struct, frozen=True, kw_only=True):
+    """Record what a rule decided that needs the state of the whole order."""
+
+    event: CheckRequested | ContentsConfirmed | DeliveryWithdrawn | ShipmentAccepted | TrackingCorrected | UnitsRestored
 
 
 class StartHandOver(Struct, frozen=True, kw_only=True):
@@ -223,4 +242,5 @@ FulfillmentCommand = (
     | StartLabelRefund
     | RecordLabelRefund
     | RecordNotDone
+    | Record
 )

@@ -16,6 +16,7 @@ from orderwright.domain.fulfillment import picking
 from orderwright.domain.fulfillment.commands import (
     Create,
     FulfillmentCommand,
+    Record,
     RecordDelivered,
     RecordHandOver,
     RecordHandOverRefused,
@@ -108,6 +109,8 @@ def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[Fu
             return picking.decide(command, fulfillment)
         case RecordNotDone(at=at):
             return [CallNotDone(key=fulfillment.open_key, at=at)] if fulfillment.open else []
+        case Record(event=event):
+            return [event]
         case _:
             assert_never(command)
 

@@ -18,6 +18,9 @@ Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
 
 
+CheckCause = Literal["shortage", "removal", "delay", "count", "deduction", "undeducted"]
+"""Why a person must check a parcel or the stock. See `CheckRequested`."""
+
 Sender = Literal["carrier", "service", "person", "customer", "service_pickup"]
 """How a parcel is dispatched: by a call to the carrier, by a warehouse service, by staff, or as a store pickup that
 staff (`customer`) or a warehouse service (`service_pickup`) prepares."""
@@ -220,8 +223,8 @@ class TrackingNamed(TimelineEvent, frozen=True, kw_only=True):
         return f"shipped with {self.carrier} {self.tracking}".replace("  ", " ")
 
 
-class SentAnyway(TimelineEvent, frozen=True, kw_only=True):
-    """A cancelled parcel was reported as shipped. The goods have left, and the customer is not charged for them."""
+class TrackingCorrected(TimelineEvent, frozen=True, kw_only=True):
+    """An operator corrected the tracking number or the carrier of a shipped parcel."""
 
     tracking: str
     carrier: str
@@ -229,7 +232,85 @@ class SentAnyway(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"SHIPPED despite cancellation: {self.tracking or 'no tracking number'}"
+        return f"tracking corrected to {self.carrier} {self.tracking}".replace("  ", " ")
+
+
+class SentAnyway(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """`units` left in this parcel, although the parcel was cancelled or they had been removed from it.
+
+    The customer is not charged for them unless `ShipmentAccepted` follows. In schema 1, `units` is empty, and the
+    stock was not deducted.
+    """
+
+    SCHEMA = 2
+
+    tracking: str
+    carrier: str
+    by: str
+    at: datetime
+    units: tuple[Units, ...] = ()
+
+    def summary(self) -> str:
+        units = f"{format_units(self.units)} " if self.units else ""
+        return f"{units}SHIPPED despite cancellation: {self.tracking or 'no tracking number'}"
+
+
+class ShipmentAccepted(TimelineEvent, frozen=True, kw_only=True):
+    """`units` that left with `SentAnyway` in parcel `source` now count as this parcel's shipment, and are charged.
+
+    `source` is this parcel, unless it already had a shipment.
+    """
+
+    units: tuple[Units, ...]
+    source: int
+    tracking: str
+    carrier: str
+    left_at: datetime
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_units(self.units)} that left in parcel {self.source} count as shipped"
+
+
+class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
+    """The records of `units` may differ from the goods, so a person must check.
+
+    `cause` is one of:
+
+    - `shortage`: a write-off took them from this parcel, which may already be packed with them.
+    - `removal`: they were cancelled or left in another parcel, but this parcel may already be packed with them.
+    - `delay`: a write-off took them from this parcel before it could be packed.
+    - `count`: a write-off of this quantity may come from a count that missed packed parcels, such as this one.
+    - `deduction`: they left after their allocation ended, so the stock may have been corrected twice.
+    - `undeducted`: they left, but were not deducted, because the recorded stock belongs to other parcels.
+    """
+
+    cause: CheckCause
+    units: tuple[Units, ...]
+    at: datetime
+
+    def summary(self) -> str:
+        return f"check requested for {format_units(self.units)} ({self.cause})"
+
+
+class ContentsConfirmed(TimelineEvent, frozen=True, kw_only=True):
+    """A report showed what the shipped parcel contained, which answers its `shortage` and `removal` checks."""
+
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return "contents confirmed"
+
+
+class UnitsRestored(TimelineEvent, frozen=True, kw_only=True):
+    """Units that were missing are in stock again, and go back into the parcel that waited for them."""
+
+    units: tuple[Units, ...]
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_units(self.units)} back in the parcel"
 
 
 class UnitsSplitOff(TimelineEvent, frozen=True, kw_only=True):
@@ -297,6 +378,17 @@ class Undelivered(TimelineEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         return "lost in transit" if self.fate == "lost" else "returned to the sender"
+
+
+class DeliveryWithdrawn(TimelineEvent, frozen=True, kw_only=True):
+    """An operator withdrew a wrong delivery outcome. The right one follows. `unbilled`: the parcel was cancelled."""
+
+    unbilled: bool
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return "the recorded delivery outcome was wrong"
 
 
 class UnitsTakenOut(TimelineEvent, frozen=True, kw_only=True):
@@ -388,13 +480,19 @@ FulfillmentEvent = (
     | PickWithdrawn
     | StandDownRefused
     | TrackingNamed
+    | TrackingCorrected
     | SentAnyway
+    | ShipmentAccepted
+    | CheckRequested
+    | ContentsConfirmed
+    | UnitsRestored
     | UnitsSplitOff
     | HandOverStarted
     | HandOverRefused
     | HandedOver
     | Delivered
     | Undelivered
+    | DeliveryWithdrawn
     | UnitsTakenOut
     | ShortPicked
     | StoodDown

@@ -114,12 +114,15 @@ def _report_ready(command: ReportReady, fulfillment: Fulfillment) -> Sequence[Fu
 
 
 def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.handed_over:
-        return []
-    tracking = command.tracking or fulfillment.tracking or ""
-    if fulfillment.stood_down:
-        sent = SentAnyway(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
-        return [] if fulfillment.sent_anyway else [sent]
+    shown = fulfillment.as_shipped()
+    tracking = command.tracking or shown.tracking or ""
+    carrier = command.carrier or (shown.carrier if tracking == shown.tracking else "")
+    sent = SentAnyway(tracking=tracking, carrier=carrier, by=command.by, at=command.at, units=command.unplanned)
+    planned = [] if fulfillment.handed_over or fulfillment.stood_down else _hand_over(command, tracking, fulfillment)
+    return [*planned, sent] if command.unplanned else planned
+
+
+def _hand_over(command: ReportShipped, tracking: str, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.open:
         raise CommandRefused(
             "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later"

@@ -8,7 +8,10 @@ from msgspec.structs import replace
 
 from orderwright.domain.fulfillment.events import (
     CallNotDone,
+    CheckRequested,
+    ContentsConfirmed,
     Delivered,
+    DeliveryWithdrawn,
     Fate,
     FulfillmentCreated,
     FulfillmentEvent,
@@ -29,16 +32,19 @@ from orderwright.domain.fulfillment.events import (
     PickWithdrawn,
     ReadyForPickup,
     SentAnyway,
+    ShipmentAccepted,
     ShortPicked,
     StandDownRefused,
     StandDownStarted,
     StoodDown,
+    TrackingCorrected,
     TrackingNamed,
     Undelivered,
+    UnitsRestored,
     UnitsSplitOff,
     UnitsTakenOut,
 )
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.values import Units, add_units, subtract_units
 
 Call = Literal["label", "pick", "stand_down", "hand_over", "refund_label"]
 
@@ -57,6 +63,16 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `voidable`, `voided`: the current label can be, or was, voided at the shipping provider.
     - `voidable_labels`: every voidable label that was bought for the parcel, oldest first.
     - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
+
+    These fields describe how the goods differ from the plan:
+
+    - `removed`: the units that were once meant to ship in the parcel. `missing` are those that were written off.
+    - `last_units`: the contents just before the parcel was emptied or cancelled.
+    - `sent`: the units of `removed` that left anyway, and `sent_report` the first such event.
+    - `sent_anyway`: the parcel left although it is cancelled.
+    - `accepted`: the parcel's units left anyway and were accepted as its shipment.
+    - `checks`: all requested checks. The first `confirmed` of them no longer question the contents.
+    - `corrected`: an operator corrected the delivery outcome.
     """
 
     created: FulfillmentCreated | None = None
@@ -96,6 +112,15 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     spare: str = ""
     label_refunds: int = 0
     label_refund: Literal["done", "refused"] | None = None
+    removed: tuple[Units, ...] = ()
+    missing: tuple[Units, ...] = ()
+    last_units: tuple[Units, ...] = ()
+    sent: tuple[Units, ...] = ()
+    sent_report: SentAnyway | None = None
+    accepted: ShipmentAccepted | None = None
+    checks: tuple[CheckRequested, ...] = ()
+    confirmed: int = 0
+    corrected: bool = False
 
     def is_pickup(self) -> bool:
         """Return whether the customer collects the parcel at the store."""
@@ -139,6 +164,27 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
             return parcel
         return replace(parcel, tracking=event.tracking, carrier=event.carrier, is_numbered=True, tracking_url="")
 
+    def as_shipped(self) -> "Fulfillment":
+        """Return the parcel for display. If it left despite its cancellation, show what left and how."""
+        if not (self.sent_anyway and self.sent_report):
+            return self
+        return replace(self.as_reported(self.sent_report), units=self.sent or self.last_units)
+
+    def has_left(self) -> bool:
+        """Return whether the parcel has shipped, as planned or despite its cancellation."""
+        return self.handed_over or self.sent_anyway
+
+    def shipped_units(self) -> tuple[Units, ...]:
+        """Return all units that left in the parcel, whether or not the customer is charged for them."""
+        if self.accepted and self.sent:
+            return self.sent
+        return add_units(self.units, self.sent) if self.handed_over else self.as_shipped().units
+
+    def may_be_packed(self) -> bool:
+        """Return whether staff may have packed the parcel. Unlike a warehouse service, they confirm no change."""
+        by_staff = self.created is not None and self.created.sender in {"person", "customer"}
+        return by_staff and bool(self.picks or self.tracking) and not self.has_left()
+
     def under_way(self) -> bool:
         """Return whether the parcel is in transit."""
         return self.handed_over and not self.delivered and not self.undelivered
@@ -153,8 +199,10 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
     match event:
         case FulfillmentCreated():
             return replace(fulfillment, created=event, units=event.units)
-        case UnitsTakenOut(units=units) | ShortPicked(units=units) | UnitsSplitOff(units=units):
-            return replace(fulfillment, units=subtract_units(fulfillment.units, units))
+        case UnitsTakenOut() | ShortPicked() | UnitsSplitOff():
+            return _apply_removal(fulfillment, event)
+        case UnitsRestored():
+            return _apply_restored(fulfillment, event)
         case LabelStarted(key=key, ordinal=ordinal, at=at, address=address):
             return replace(fulfillment, open="label", open_key=key, open_since=at, labels=ordinal, address=address)
         case LabelPurchased(tracking=tracking, carrier=carrier, followed=followed):
@@ -191,19 +239,18 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case StandDownRefused():
             return replace(fulfillment, open=None, leaving=True)
         case TrackingNamed(tracking=tracking, carrier=carrier):
-            spare = (fulfillment.followed and fulfillment.tracking) or ""
-            return replace(
-                fulfillment,
-                tracking=tracking,
-                carrier=carrier,
-                followed=False,
-                is_numbered=True,
-                spare=spare,
-                tracking_url="",
-                voided=False,
-            )
-        case SentAnyway():
-            return replace(fulfillment, sent_anyway=True)
+            return _with_tracking(fulfillment, tracking, carrier)
+        case TrackingCorrected():
+            return _apply_tracking_corrected(fulfillment, event)
+        case SentAnyway(units=units):
+            sent, report = add_units(fulfillment.sent, units), fulfillment.sent_report or event
+            return replace(fulfillment, sent_anyway=fulfillment.stood_down, sent=sent, sent_report=report)
+        case ShipmentAccepted():
+            return _apply_accepted(fulfillment, event)
+        case CheckRequested():
+            return replace(fulfillment, checks=(*fulfillment.checks, event))
+        case ContentsConfirmed():
+            return replace(fulfillment, confirmed=len(fulfillment.checks))
         case HandOverStarted(key=key, ordinal=ordinal, at=at):
             return replace(fulfillment, open="hand_over", open_key=key, open_since=at, hand_overs=ordinal)
         case HandedOver(at=at):
@@ -212,14 +259,90 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return replace(fulfillment, delivered=True, delivered_at=event.at)
         case Undelivered(fate=fate):
             return replace(fulfillment, undelivered=fate)
+        case DeliveryWithdrawn():
+            return replace(fulfillment, delivered=False, delivered_at=None, undelivered=None, corrected=True)
         case StoodDown():
-            return replace(fulfillment, stood_down=True, cancelled_at=event.at, picking=False)
+            return replace(
+                fulfillment,
+                stood_down=True,
+                cancelled_at=event.at,
+                picking=False,
+                removed=add_units(fulfillment.removed, fulfillment.units),
+                last_units=fulfillment.units or fulfillment.last_units,
+            )
         case LabelRefundStarted(key=key, ordinal=ordinal, at=at):
             return replace(fulfillment, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
         case LabelRefunded() | LabelRefundFailed():
-            if not fulfillment.stood_down and not fulfillment.spare:
+            if not (fulfillment.stood_down or fulfillment.spare or fulfillment.handed_over):
                 return replace(fulfillment, open=None, tracking=None, tracking_url="", voidable=False, voided=False)
             done = isinstance(event, LabelRefunded)
             return replace(fulfillment, open=None, label_refund="done" if done else "refused")
         case _:
             assert_never(event)
+
+
+def _apply_removal(fulfillment: Fulfillment, event: UnitsTakenOut | ShortPicked | UnitsSplitOff) -> Fulfillment:
+    return replace(
+        fulfillment,
+        units=subtract_units(fulfillment.units, event.units),
+        removed=add_units(fulfillment.removed, event.units),
+        missing=add_units(fulfillment.missing, event.units if isinstance(event, ShortPicked) else ()),
+        last_units=fulfillment.units,
+    )
+
+
+def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillment:
+    """The contents are no longer in doubt, but the write-off is: the parcel may have contained the units."""
+    lines = {units.line for units in event.units}
+    checks = [
+        replace(check, cause="count") if check.cause == "shortage" and check.units[0].line in lines else check
+        for check in fulfillment.checks
+    ]
+    return replace(
+        fulfillment,
+        units=add_units(fulfillment.units, event.units),
+        removed=subtract_units(fulfillment.removed, event.units),
+        missing=subtract_units(fulfillment.missing, event.units),
+        checks=tuple(checks),
+    )
+
+
+def _with_tracking(fulfillment: Fulfillment, tracking: str, carrier: str) -> Fulfillment:
+    """Use a tracking number that is not from the purchased label, which therefore goes unused."""
+    return replace(
+        fulfillment,
+        tracking=tracking,
+        carrier=carrier,
+        followed=False,
+        is_numbered=True,
+        spare=(fulfillment.followed and fulfillment.tracking) or fulfillment.spare,
+        tracking_url="",
+        voided=False,
+    )
+
+
+def _apply_tracking_corrected(fulfillment: Fulfillment, event: TrackingCorrected) -> Fulfillment:
+    if report := fulfillment.sent_report:
+        fulfillment = replace(fulfillment, sent_report=replace(report, tracking=event.tracking, carrier=event.carrier))
+    if fulfillment.sent_anyway:
+        return fulfillment
+    if event.tracking == fulfillment.tracking:
+        return replace(fulfillment, carrier=event.carrier)
+    if event.tracking == fulfillment.spare:  # the parcel left with the purchased label after all
+        return replace(fulfillment, tracking=event.tracking, carrier=event.carrier, followed=True, spare="")
+    return _with_tracking(fulfillment, event.tracking, event.carrier)
+
+
+def _apply_accepted(fulfillment: Fulfillment, event: ShipmentAccepted) -> Fulfillment:
+    if event.tracking and event.tracking != fulfillment.tracking:
+        fulfillment = _with_tracking(fulfillment, event.tracking, event.carrier)
+    return replace(
+        fulfillment,
+        units=event.units,
+        accepted=event,
+        handed_over=True,
+        left_at=event.left_at,
+        stood_down=False,
+        sent_anyway=False,
+        cancelled_at=None,
+    )

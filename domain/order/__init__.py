@@ -5,6 +5,7 @@ from orderwright.domain.order.commands import (
     ChangePaymentToken,
     ChangeShippingAddress,
     CloseOrder,
+    ExtendAssignment,
     OrderCommand,
     PlaceHold,
     PlaceOrder,
@@ -17,6 +18,7 @@ from orderwright.domain.order.commands import (
 from orderwright.domain.order.decider import DECIDER, decide
 from orderwright.domain.order.events import (
     Assignment,
+    AssignmentExtended,
     AssignmentReduced,
     Backorder,
     CancellationRefused,
@@ -32,6 +34,7 @@ from orderwright.domain.order.events import (
     OrderEvent,
     OrderPlaced,
     Outcome,
+    OutcomeCorrected,
     PaymentTokenChanged,
     RiskAssessed,
     Service,
@@ -44,6 +47,7 @@ from orderwright.domain.order.state import Hold, Order, evolve
 __all__ = [
     "DECIDER",
     "Assignment",
+    "AssignmentExtended",
     "AssignmentReduced",
     "Backorder",
     "CancelOpenLines",
@@ -53,6 +57,7 @@ __all__ = [
     "ChangePaymentToken",
     "ChangeShippingAddress",
     "CloseOrder",
+    "ExtendAssignment",
     "Fee",
     "FulfillmentPlanned",
     "Hold",
@@ -66,6 +71,7 @@ __all__ = [
     "OrderEvent",
     "OrderPlaced",
     "Outcome",
+    "OutcomeCorrected",
     "PaymentTokenChanged",
     "PlaceHold",
     "PlaceOrder",

@@ -12,9 +12,10 @@ from msgspec import Struct
 from msgspec.structs import asdict, replace
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order.commands import CancelOpenLines, RequestCancellation
+from orderwright.domain.order.commands import CancelOpenLines, ExtendAssignment, RequestCancellation
 from orderwright.domain.order.events import (
     Assignment,
+    AssignmentExtended,
     Backorder,
     CancellationRefused,
     CancellationRequested,
@@ -23,7 +24,7 @@ from orderwright.domain.order.events import (
     OrderEvent,
 )
 from orderwright.domain.order.state import Order, assigned_units
-from orderwright.domain.values import Units, by_line, subtract_units
+from orderwright.domain.values import Units, by_line, common_units, subtract_units
 
 TOO_LATE = "everything was handed over to the carrier"
 
@@ -135,6 +136,27 @@ def complete(command: CancelOpenLines, order: Order) -> Sequence[OrderEvent]:
     if not selection.units:
         return [_too_late_event(order.cancelling, "carrier", command.at)]
     return [LinesCancelled(**asdict(selection), reason=order.cancelling, at=command.at)]
+
+
+def extend_assignment(command: ExtendAssignment, order: Order) -> Sequence[OrderEvent]:
+    """Add units to a parcel. Their other plans end in the same sequence as in a partial cancellation."""
+    units = command.added.units
+    if command.was_cancelled:
+        selection = _Selection(units=common_units(units, order.cancelled), stood_down=(), backorders=order.backorders)
+    else:
+        open_assignments = [a for a in order.assignments if a.fulfillment_id not in command.handed_over]
+        selection = _select_units(units, order.to_plan(), order.backorders, open_assignments)
+    if selection.units != units:
+        raise CommandRefused("cannot add more units to the parcel than were ordered", field="units")
+    extended = AssignmentExtended(
+        added=command.added,
+        was_cancelled=command.was_cancelled,
+        stood_down=selection.stood_down,
+        reduced=selection.reduced,
+        backorders=selection.backorders,
+        at=command.at,
+    )
+    return [extended]
 
 
 def open_units(order: Order, handed_over: frozenset[str]) -> tuple[Units, ...]:

@@ -82,11 +82,12 @@ class CancelOpenLines(Struct, frozen=True, kw_only=True):
 
 
 class ChangePaymentToken(Struct, frozen=True, kw_only=True):
-    """Replace the payment method and release any `AWAITING_PAYMENT` hold."""
+    """Replace the payment method and release any `AWAITING_PAYMENT` hold. A closed order must be `unpaid`."""
 
     token: str
     by: str
     at: datetime
+    unpaid: bool = False
 
 
 class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
@@ -108,8 +109,17 @@ class ReduceAssignment(Struct, frozen=True, kw_only=True):
     at: datetime
 
 
+class ExtendAssignment(Struct, frozen=True, kw_only=True):
+    """Add cancelled or unshipped units to a parcel. The caller removes them from other parcels."""
+
+    added: Assignment
+    was_cancelled: bool
+    handed_over: frozenset[str]
+    at: datetime
+
+
 class CloseOrder(Struct, frozen=True, kw_only=True):
-    """Close the order. `undelivered` holds the IDs of lost or returned parcels."""
+    """Close the order, or correct its outcome. `undelivered` holds the IDs of lost or returned parcels."""
 
     at: datetime
     undelivered: frozenset[str] = frozenset()
@@ -126,5 +136,6 @@ OrderCommand = (
     | ChangePaymentToken
     | ChangeShippingAddress
     | ReduceAssignment
+    | ExtendAssignment
     | CloseOrder
 )

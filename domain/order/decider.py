@@ -17,6 +17,7 @@ from orderwright.domain.order.commands import (
     ChangePaymentToken,
     ChangeShippingAddress,
     CloseOrder,
+    ExtendAssignment,
     OrderCommand,
     PlaceHold,
     PlaceOrder,
@@ -39,9 +40,11 @@ from orderwright.domain.order.events import (
     OrderEvent,
     OrderPlaced,
     Outcome,
+    OutcomeCorrected,
     PaymentTokenChanged,
     RiskAssessed,
     ShippingAddressChanged,
+    ShippingPolicy,
 )
 from orderwright.domain.order.state import Order, assigned_units, evolve, has_backordered_units
 from orderwright.domain.values import Money
@@ -74,7 +77,10 @@ def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa
         case ChangeShippingAddress():
             return _change_address(command, order)
         case ReduceAssignment(fulfillment_id=fulfillment_id, units=units, at=at):
-            return [AssignmentReduced(fulfillment_id=fulfillment_id, units=units, at=at)]
+            complete = order.placed.policy is ShippingPolicy.COMPLETE
+            return [AssignmentReduced(fulfillment_id=fulfillment_id, units=units, at=at, delays_parcels=complete)]
+        case ExtendAssignment():
+            return cancellation.extend_assignment(command, order)
         case CloseOrder():
             return _close(command, order)
         case _:
@@ -148,7 +154,7 @@ def _release_hold(command: ReleaseHold, order: Order) -> Sequence[OrderEvent]:
 
 
 def _change_token(command: ChangePaymentToken, order: Order) -> Sequence[OrderEvent]:
-    if order.closed:
+    if order.closed and not command.unpaid:
         raise CommandRefused(f"the order is closed ({order.closed}), so this change is no longer possible")
     if order.placed is not None and command.token == (order.payment_token or order.placed.payment_token):
         return []
@@ -199,14 +205,16 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
 
 
 def _close(command: CloseOrder, order: Order) -> Sequence[OrderEvent]:
+    outcome = outcome_of(order, command.undelivered)
     if order.closed:
-        return []
+        return [] if outcome == order.closed else [OutcomeCorrected(outcome=outcome, at=command.at)]
     if order.to_plan() or order.cancelling:
         raise CommandRefused("the order still has units to fulfill or cancel, so it cannot be closed yet")
-    return [OrderClosed(outcome=_outcome(order, command.undelivered), at=command.at)]
+    return [OrderClosed(outcome=outcome, at=command.at)]
 
 
-def _outcome(order: Order, undelivered: frozenset[str]) -> Outcome:
+def outcome_of(order: Order, undelivered: frozenset[str]) -> Outcome:
+    """Return the outcome of an order that has nothing left to ship, given its lost and returned parcels."""
     if not order.assignments:
         return "cancelled"
     if all(assignment.fulfillment_id in undelivered for assignment in order.assignments):

@@ -316,15 +316,40 @@ class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
         return f"shipping address changed, country {self.country}"
 
 
-class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True):
-    """Units were removed from a parcel. They will be allocated to another parcel or backordered."""
+class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """Units were removed from a parcel. They will be allocated to another parcel or backordered.
+
+    `delays_parcels` is true for a `ship-complete` order: no parcel ships until the units are allocated.
+    """
+
+    SCHEMA = 2
 
     fulfillment_id: str
     units: tuple[Units, ...]
     at: datetime
+    delays_parcels: bool = False
 
     def summary(self) -> str:
         return f"{format_units(self.units)} removed from {decode_id(self.fulfillment_id)}, to be reallocated"
+
+
+class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
+    """The units of `added` now belong to its parcel, because they left in it or the parcel waited for them.
+
+    If `was_cancelled` is true, the units are no longer cancelled. Otherwise their other plans end: `stood_down`,
+    `reduced` and `backorders` are as in `LinesCancelled`.
+    """
+
+    added: Assignment
+    was_cancelled: bool
+    stood_down: tuple[str, ...]
+    reduced: tuple[Assignment, ...]
+    backorders: tuple[Backorder, ...]
+    at: datetime
+
+    def summary(self) -> str:
+        state = "no longer cancelled, and " if self.was_cancelled else ""
+        return f"{format_units(self.added.units)} {state}added to {decode_id(self.added.fulfillment_id)}"
 
 
 class OrderClosed(TimelineEvent, frozen=True, kw_only=True):
@@ -335,6 +360,16 @@ class OrderClosed(TimelineEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         return f"closed: {self.outcome.replace('_', ' ')}"
+
+
+class OutcomeCorrected(TimelineEvent, frozen=True, kw_only=True):
+    """A closed order has another outcome, because a delivery was corrected or cancelled goods were charged."""
+
+    outcome: Outcome
+    at: datetime
+
+    def summary(self) -> str:
+        return f"outcome corrected: {self.outcome.replace('_', ' ')}"
 
 
 OrderEvent = (
@@ -349,5 +384,7 @@ OrderEvent = (
     | PaymentTokenChanged
     | ShippingAddressChanged
     | AssignmentReduced
+    | AssignmentExtended
     | OrderClosed
+    | OutcomeCorrected
 )

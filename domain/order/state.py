@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from orderwright.domain.order.events import (
     HOLD_RULE_ACTOR,
     Assignment,
+    AssignmentExtended,
     AssignmentReduced,
     Backorder,
     CancellationRefused,
@@ -29,12 +30,13 @@ from orderwright.domain.order.events import (
     OrderEvent,
     OrderPlaced,
     Outcome,
+    OutcomeCorrected,
     PaymentTokenChanged,
     RiskAssessed,
     ShippingAddressChanged,
 )
 from orderwright.domain.personal import Sealed
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.values import Units, add_units, subtract_units
 
 
 class Hold(Struct, frozen=True, kw_only=True):
@@ -55,6 +57,7 @@ class Order(Struct, frozen=True, kw_only=True):
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
     - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
+    - `delays_parcels`: a `ship-complete` order has lost units, so its parcels wait while any unit is unallocated.
     """
 
     placed: OrderPlaced | None = None
@@ -79,6 +82,7 @@ class Order(Struct, frozen=True, kw_only=True):
     closed: Outcome | None = None
     open_units: tuple[Units, ...] = ()
     unplanned_units: tuple[Units, ...] = ()
+    delays_parcels: bool = False
 
     @property
     def cancellations(self) -> int:
@@ -105,6 +109,10 @@ class Order(Struct, frozen=True, kw_only=True):
     def waits(self) -> bool:
         """Return whether any units are backordered."""
         return has_backordered_units(self.backorders)
+
+    def is_incomplete(self) -> bool:
+        """Return whether the parcels must wait for missing units."""
+        return self.delays_parcels and bool(self.open_units)
 
     def to_plan(self) -> tuple[Units, ...]:
         """Return the unplanned and backordered units, which still need a stock allocation."""
@@ -179,25 +187,43 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
         case ShippingAddressChanged():
             return _apply_address_change(order, event)
         case AssignmentReduced():
-            return _recount(replace(order, assignments=_reduce_assignments(order.assignments, event), planned_at=None))
-        case OrderClosed():
+            kept = _reduce_assignments(order.assignments, event)
+            return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
+        case AssignmentExtended():
+            return _recount(_apply_extension(order, event))
+        case OrderClosed() | OutcomeCorrected():
             return replace(order, closed=event.outcome)
         case _:
             assert_never(event)
 
 
 def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:
-    reduced = {assignment.fulfillment_id: assignment for assignment in event.reduced}
-    kept = [a for a in order.assignments if a.fulfillment_id not in event.stood_down]
     number = order.cancellations + 1
     lines = {**order.cancelled_lines, number: event.units} if order.cancelling_units else order.cancelled_lines
     return replace(
-        order,
+        _end_plans(order, event),
         cancelling=None,
         cancelling_units=(),
         cancel_reasons=(*order.cancel_reasons, event.reason),
         cancelled=order.cancelled + event.units,
         cancelled_lines=lines,
+    )
+
+
+def _apply_extension(order: Order, event: AssignmentExtended) -> Order:
+    order, added = _end_plans(order, event), event.added
+    assignments = {assignment.fulfillment_id: assignment for assignment in order.assignments}
+    before = assignments[added.fulfillment_id].units if added.fulfillment_id in assignments else ()
+    assignments[added.fulfillment_id] = replace(added, units=add_units(before, added.units))
+    cancelled = subtract_units(order.cancelled, added.units) if event.was_cancelled else order.cancelled
+    return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled)
+
+
+def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended) -> Order:
+    reduced = {assignment.fulfillment_id: assignment for assignment in event.reduced}
+    kept = [a for a in order.assignments if a.fulfillment_id not in event.stood_down]
+    return replace(
+        order,
         assignments=tuple([reduced.get(a.fulfillment_id, a) for a in kept]),
         backorders=event.backorders,
         short_since=order.short_since if has_backordered_units(event.backorders) else None,

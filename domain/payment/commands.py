@@ -74,7 +74,7 @@ class RecordCaptureRefused(Struct, frozen=True, kw_only=True):
 
 
 class SettleParcel(Struct, frozen=True, kw_only=True):
-    """Mark a parcel whose payment could not be captured as paid elsewhere or written off."""
+    """Mark a parcel as paid elsewhere or written off, after a failed capture or if it `was_cancelled`."""
 
     fulfillment_id: str
     amount: Money
@@ -82,6 +82,7 @@ class SettleParcel(Struct, frozen=True, kw_only=True):
     by: str
     note: Note
     at: datetime
+    was_cancelled: bool = False
 
 
 class StartVoid(Struct, frozen=True, kw_only=True):
@@ -195,9 +196,13 @@ class RecordExpiring(Struct, frozen=True, kw_only=True):
 
 
 class AskAgain(Struct, frozen=True, kw_only=True):
-    """Request a new authorization for shipped goods whose payment could not be captured."""
+    """Request a new authorization for shipped goods whose payment could not be captured.
+
+    With `always`, the request is recorded even if no capture failed or an earlier request was declined.
+    """
 
     at: datetime
+    always: bool = False
 
 
 class RequestSync(Struct, frozen=True, kw_only=True):

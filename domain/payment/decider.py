@@ -6,7 +6,6 @@ authorized amount.
 """
 
 from collections.abc import Sequence
-from datetime import datetime
 from typing import assert_never
 
 from msgspec.structs import asdict
@@ -75,8 +74,8 @@ def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:
             return _start_void(command, payment)
         case SettleParcel():
             return _settle(command, payment)
-        case AskAgain(at=at):
-            return _reauthorize(payment, at)
+        case AskAgain():
+            return _reauthorize(command, payment)
         case RecordExpiring(at=at):
             return [AuthorizationExpiring(at=at)] if payment.holds_money() and not payment.open else []
         case RecordUnknown() | RecordNotDone():
@@ -134,7 +133,7 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
     """Settle a parcel only if the gateway cannot capture its payment, so that the customer never pays twice."""
     if payment.is_paid(command.fulfillment_id):
         return []
-    if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
+    if not (command.was_cancelled or command.fulfillment_id in payment.capture_failed or payment.can_collect_nothing()):
         raise CommandRefused(
             "the payment gateway can still capture this parcel's payment, so you can neither write off the "
             "payment nor record it as paid elsewhere"
@@ -150,14 +149,14 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
     return [settled]
 
 
-def _reauthorize(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
+def _reauthorize(command: AskAgain, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.open:
         raise CommandRefused(
             "the order is waiting for the payment gateway's response to an earlier request; try again later"
         )
-    if not payment.capture_failed and not payment.can_collect_nothing():
+    if not (command.always or payment.capture_failed or payment.can_collect_nothing()):
         raise CommandRefused("there is nothing to collect: the order has no shipped parcel with a failed payment")
-    return [] if payment.lapsed else [AuthorizationExpiring(at=at)]
+    return [] if payment.lapsed and not command.always else [AuthorizationExpiring(at=command.at)]
 
 
 def _record_dispute(command: RecordDispute, payment: Payment) -> Sequence[PaymentEvent]:

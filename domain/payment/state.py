@@ -407,7 +407,7 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
         case Authorized():
             return _apply_authorized(payment, event)
         case AuthorizationExpiring():
-            return replace(payment, lapsed=True)
+            return replace(payment, lapsed=True, declined=None)
         case AuthorizationDeclined(code=code, kind=kind):
             codes = {**payment.decline_codes, payment.authorizations: code}
             return replace(payment, open=None, declined=kind, decline_codes=codes)

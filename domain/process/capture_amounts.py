@@ -11,7 +11,7 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Money, OrderLine
+from orderwright.domain.values import Money, OrderLine, Units, by_line
 
 
 def parcel_value(view: OrderView, number: int, *, after: Collection[int] = ()) -> Money:
@@ -81,9 +81,9 @@ def value_ordered(view: OrderView) -> Money:
     return _incremental_value(view, Counter(), Counter({line.number: line.quantity for line in lines}))
 
 
-def value_handed_over(view: OrderView) -> Money:
+def value_handed_over(view: OrderView, additional: Sequence[Units] = ()) -> Money:
     """Return the amount due for everything handed over so far, which is the upper limit for captures."""
-    units: Counter[int] = Counter()
+    units = by_line(additional)
     for parcel in view.fulfillments.values():
         if parcel.handed_over:
             units += units_by_line(parcel)

@@ -30,13 +30,22 @@ def poll_ordinals(view: OrderView, number: int) -> list[int]:
 def final_check_ordinal(view: OrderView, number: int) -> int | None:
     """Return the ordinal of the check that must finish before the parcel is cancelled or gets a new label, if any.
 
+    The same check precedes the new allocation of units that a write-off took from a parcel that may be packed.
+
     The ordinal changes with every order event, so the result of the check is newer than the requested change.
     """
     parcel = view.fulfillments[number]
-    if not parcel.voidable or parcel.open or parcel.picking or parcel.handed_over or parcel.stood_down:
+    if not parcel.voidable or parcel.open or parcel.has_left():
+        return None
+    if (parcel.picking or parcel.stood_down) and not awaits_reallocation(view, number):
         return None
     ordinal = final_label_check_ordinal(view.versions[order_stream(view.order_id)])
     return None if _is_finished(view, number, ordinal) else ordinal
+
+
+def awaits_reallocation(view: OrderView, number: int) -> bool:
+    """Return whether a write-off took units from the packed parcel, and the order has not been planned since."""
+    return view.order.planned_at is None and any(c.cause == "shortage" for c in view.fulfillments[number].checks)
 
 
 def _is_finished(view: OrderView, number: int, ordinal: int) -> bool:

@@ -1,4 +1,4 @@
-"""Apply an operator's report that a parcel was shipped, in whole or in part."""
+"""Apply an operator's report that a parcel was shipped, in whole or in part, or a correction of that report."""
 
 from collections.abc import Sequence
 
@@ -6,18 +6,20 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.manager import failures
-from orderwright.domain.process.order_view import OrderView, extend
+from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.allocation import create_parcel
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
+    after,
     on_fulfillment,
     on_order,
     release,
 )
-from orderwright.domain.process.steps.picking import record_shipped, require_parcel, units_in
-from orderwright.domain.streams import fulfillment_id, is_stock_stream
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.process.steps.departures import record_shipped, require_parcel
+from orderwright.domain.process.steps.picking import units_in
+from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import Units, add_units, subtract_units
 
 
 def report_shipment(  # noqa: PLR0913 - one argument per report field
@@ -30,25 +32,66 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     carrier: str = "",
     units: Sequence[Units] = (),
 ) -> Changes:
-    """Mark the parcel as shipped. With `units`, ship only those and move the rest to a new parcel.
+    """Mark the parcel as shipped. With `units`, ship exactly those and move the rest to a new parcel.
 
     Raises `CommandRefused` if the report does not match the parcel.
     """
     parcel = require_parcel(view, number)
-    if parcel.voidable_labels and parcel.handed_over and units and subtract_units(parcel.units, units):
+    planned = () if parcel.stood_down or parcel.accepted else parcel.units
+    units = units_in(add_units(planned, parcel.removed) or parcel.units, units)
+    changes: Changes = ()
+    if parcel.has_left():
+        _require_same_shipment(number, parcel, tracking, carrier, units)
+    elif units and (remaining := subtract_units(planned, units)):
+        changes = _split(view, number, remaining, context)
+    shipped = record_shipped(
+        after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
+    )
+    return changes + shipped
+
+
+def correct_tracking(
+    view: OrderView, number: int, context: Context, *, by: str, tracking: str, carrier: str
+) -> Changes:
+    """Replace the tracking number or the carrier of a shipped parcel. Raises `CommandRefused`."""
+    parcel = require_parcel(view, number)
+    if not parcel.has_left():
+        raise CommandRefused(f"parcel {number} is not recorded as shipped, so there is nothing to correct")
+    if not has_other_tracking(parcel, tracking, carrier):
+        return ()
+    shown = parcel.as_shipped()
+    if not (tracking or (shown.tracking and shown.is_numbered)):
+        raise CommandRefused(f"parcel {number} has no tracking number, so you must enter one", field="tracking")
+    corrected = fulfillments.TrackingCorrected(
+        tracking=tracking or shown.tracking or "", carrier=carrier or shown.carrier, by=by, at=context.now
+    )
+    return on_fulfillment(view, number, fulfillments.Record(event=corrected))
+
+
+def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier: str) -> bool:
+    """Return whether a report names another tracking number or carrier than the recorded ones."""
+    shown = parcel.as_shipped()
+    return tracking not in {"", shown.tracking} or carrier.casefold() not in {"", shown.carrier.casefold()}
+
+
+def _require_same_shipment(
+    number: int, parcel: fulfillments.Fulfillment, tracking: str, carrier: str, units: Sequence[Units]
+) -> None:
+    """Refuse a second report that contradicts the first. It may add units that had been removed from the parcel."""
+    if units and subtract_units(parcel.shipped_units(), units):
         raise CommandRefused(
             f"cannot record a partial shipment: all of parcel {number} is already recorded as shipped, for "
             "example because the carrier scanned its label. If units were left out of the parcel, refund or "
             "reship those units"
         )
-    changes: Changes = ()
-    units = units_in(parcel, units) if units and not parcel.handed_over else ()
-    if units and (remaining := subtract_units(parcel.units, units)):
-        changes = _split(view, number, remaining, context)
-        for stream, events in changes:
-            if not is_stock_stream(stream):
-                view = extend(view, stream, events)  # type: ignore[arg-type]
-    return changes + record_shipped(view, number, context, by=by, tracking=tracking, carrier=carrier)
+    if has_other_tracking(parcel, tracking, carrier):
+        shown = parcel.as_shipped()
+        recorded = f"{shown.carrier} {shown.tracking}".strip() if shown.tracking and shown.is_numbered else "no number"
+        raise CommandRefused(
+            f"parcel {number} is already recorded as shipped with {recorded}; if that is wrong, repeat this report "
+            "as a correction",
+            field="correct",
+        )
 
 
 def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: Context) -> Changes:
@@ -70,4 +113,5 @@ def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: 
     changes += release(warehouse, parcel_id, remaining, context)
     if blocked:
         return changes
-    return changes + create_parcel(view, new_assignment, parcel.created.sender if parcel.created else "person", context)
+    sender = parcel.created.sender if parcel.created else "person"
+    return changes + create_parcel(view, new_assignment, sender, context, ahead_of_queue=True)

@@ -6,10 +6,11 @@ from enum import StrEnum
 from msgspec import Struct
 
 from orderwright.domain.event_summary_formatting import format_time, format_units
+from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process import non_gateway_refunds
+from orderwright.domain.process import goods_checks, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
@@ -19,10 +20,12 @@ from orderwright.domain.process.payment_balance import balance, unexplained_exte
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
 from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.departures import UNKNOWN_CONTENTS
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
+from orderwright.domain.process.surplus import cancelled_surplus, unbilled_surplus
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import fulfillment_number
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, Units, add_units, by_line, common_units
 
 
 class Kind(StrEnum):
@@ -31,6 +34,8 @@ class Kind(StrEnum):
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
     SHIPPED_AFTER_CANCEL = "shipped_after_cancel"
+    PARCEL_CHECK = "parcel_check"
+    STOCK_CHECK = "stock_check"
     SHORTFALL = "shortfall"
     DISPUTE = "dispute"
     UNDELIVERED = "undelivered"
@@ -68,6 +73,8 @@ _LABELS = {
 _DISMISSIBLE = {
     Kind.VOIDED_LABEL,
     Kind.SHIPPED_AFTER_CANCEL,
+    Kind.PARCEL_CHECK,
+    Kind.STOCK_CHECK,
     Kind.SHORTFALL,
     Kind.DISPUTE,
     Kind.UNDELIVERED,
@@ -108,6 +115,8 @@ def order_items(view: OrderView) -> list[Item]:
         money_owed,
         _unpaid,
         _shipped_after_cancel,
+        _surplus,
+        _checks,
         _shortfall,
         _disputes,
         _undelivered,
@@ -206,7 +215,7 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
 
 
 def _unpaid(view: OrderView) -> Iterator[Item]:
-    if not view.order.closed and (numbers := unpaid_parcel_numbers(view)):
+    if numbers := unpaid_parcel_numbers(view):
         values = [parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)]
         amount = sum(values[1:], values[0])
         yield Item(
@@ -221,8 +230,9 @@ def _unpaid(view: OrderView) -> Iterator[Item]:
 
 
 def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
+    """Yield the parcels whose `SentAnyway` event has schema 1, which does not name the units."""
     for number, parcel in view.fulfillments.items():
-        if parcel.sent_anyway and not (parcel.delivered or parcel.undelivered):
+        if parcel.sent_anyway and not (parcel.sent or parcel.delivered or parcel.undelivered):
             yield Item(
                 kind=Kind.SHIPPED_AFTER_CANCEL,
                 key=f"unbilled-{number}",
@@ -231,6 +241,48 @@ def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
                 action="Recall the parcel and record the outcome.",
                 command=_command(view, "orders parcel", f"{number} returned, lost or delivered"),
             )
+
+
+def _surplus(view: OrderView) -> Iterator[Item]:
+    """Yield the goods that left unpaid, until they are charged, in a return, lost, or the item is dismissed."""
+    for number, units in unbilled_surplus(view).items():
+        parcel = view.fulfillments[number]
+        if parcel.undelivered == "lost":
+            continue
+        action, command = "Take the goods back with a return.", _command(view, "returns create", "--all --unbilled")
+        if number in cancelled_surplus(view):
+            action = "Charge for the goods, or take them back (orderwright returns create --all --unbilled)."
+            command = _command(view, "orders collect", "--how again, elsewhere or written-off")
+        cause = "after cancellation" if common_units(units, view.order.cancelled) else "twice"
+        yield Item(
+            kind=Kind.SHIPPED_AFTER_CANCEL,
+            key=f"unbilled-{number}"
+            + (f"-{by_line(parcel.sent).total()}" if parcel.sent != _first_sent(parcel) else ""),
+            tag=f"shipped {cause}",
+            problem=f"Parcel {number} shipped {format_units(units)} {cause}, unpaid",
+            action=f"{action} If you counted these SKUs while the parcel was packed, count them again.",
+            command=command,
+        )
+
+
+def _first_sent(parcel: Fulfillment) -> tuple[Units, ...]:
+    return add_units((), parcel.sent_report.units) if parcel.sent_report else ()
+
+
+def _checks(view: OrderView) -> Iterator[Item]:
+    for number in view.fulfillments:
+        for check in goods_checks.open_checks(view, number):
+            if goods_checks.is_relevant(view, check):
+                problem, action, command = goods_checks.explain(view, check)
+                of_parcel = check.request.cause in {"shortage", "removal", "delay"}
+                yield Item(
+                    kind=Kind.PARCEL_CHECK if of_parcel else Kind.STOCK_CHECK,
+                    key=check.key,
+                    tag=f"check parcel {number}" if of_parcel else "check the stock",
+                    problem=problem,
+                    action=action,
+                    command=command,
+                )
 
 
 def _shortfall(view: OrderView) -> Iterator[Item]:
@@ -275,9 +327,7 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
     lines = {line.number: line for line in require_placed(view).lines}
     refunded = earlier_refunds.refunded_by_line(view)
     credit = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
-    approved = {
-        n: item.reserved() for n, item in view.returns.by_number.items() if item.status is ReturnStatus.APPROVED
-    }
+    approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
     for number, parcel in parcels.items():
         claimable = eligibility.claimable_units(view, number)
         # A return that was approved while the parcel was in transit can wait for goods that the customer never got.
@@ -334,8 +384,10 @@ def _returns(view: OrderView) -> Iterator[Item]:
                 key=f"return-{number}-received",
                 tag=f"return {number} not settled",
                 problem=f"Return {number} is not settled, and {arrived} have arrived",
-                action="Refund or exchange the units once you expect no more.",
-                command=_command(view, "returns settle", f"{number} --refund"),
+                action=f"{'Settle it' if item.is_unbilled() else 'Refund or exchange the units'} once you expect no more.",
+                command=_command(
+                    view, "returns settle", f"{number} --{'no-refund' if item.is_unbilled() else 'refund'}"
+                ),
             )
 
 
@@ -391,6 +443,8 @@ def _holds(view: OrderView) -> Iterator[Item]:
     for reason, hold in () if view.order.closed else view.order.holds.items():
         if reason is HoldReason.SHOP_CHANGE and {item.key for item in _shop_changes(view)} - view.process.dismissed:
             continue  # the change itself is listed
+        if reason is UNKNOWN_CONTENTS and goods_checks.left_with_unknown_contents(view):
+            continue  # the check is listed, and its answer releases the hold
         problem = f"On hold ({reason.replace('_', ' ').lower()})"
         if cause := hold_cause(view, reason):
             problem += f": {cause}"

@@ -100,6 +100,10 @@ class OrderView(Struct, frozen=True, kw_only=True):
         shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
         return frozenset(parcel.created.fulfillment_id for parcel in shipped if parcel.created)
 
+    def undelivered(self) -> frozenset[str]:
+        """Return the IDs of the parcels that were lost or returned to the sender."""
+        return frozenset(p.created.fulfillment_id for p in self.fulfillments.values() if p.undelivered and p.created)
+
 
 def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> OrderView:
     """Return the view with `events` applied to `stream`. Raises `ValueError` if that is not an order's stream."""
@@ -115,7 +119,9 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
             number = fulfillment_number(stream)
             before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
             after = fulfillments.DECIDER.fold(events, before)  # type: ignore[arg-type]
-            if after.handed_over:  # no return can exist earlier, so earlier appends skip this version check
+            if (
+                after.handed_over or after.sent
+            ):  # no return can exist earlier, so earlier appends skip this version check
                 versions.setdefault(returns_stream(view.order_id), 0)
             return replace(view, fulfillments={**view.fulfillments, number: after}, versions=versions)
         case "returns":

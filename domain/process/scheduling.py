@@ -9,15 +9,17 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
+from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
-from orderwright.domain.process.label_check_scheduling import final_check_ordinal, poll_ordinals
+from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.ordinals import ReturnEmail, Template, email_ordinal, return_email_ordinal
 from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
+from orderwright.domain.process.surplus import owed_surplus
 from orderwright.domain.returns.state import ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, payment_stream
 
@@ -25,6 +27,8 @@ AUTHORIZATION = 1
 """The `part` of `expire` jobs for authorizations. Those for holds use part 0."""
 REFUND_APPROVAL = 1
 """The `part` of `void` jobs that approve an automatic refund."""
+SURPLUS = 1
+"""The `part` of `cancel` jobs that cancel the plans for units which have left in another parcel."""
 LIST_RECHECK = timedelta(hours=1)
 PENDING_REFUND_RECHECK = timedelta(hours=6)
 
@@ -37,6 +41,8 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
       release date.
     - If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
     - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
+    - Units that left unplanned replace unshipped units in the same way, before anything else ships or is cancelled.
+    - The parcels of a `ship-complete` order wait while any of its units is missing.
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
       voided or refunded.
     - Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
@@ -159,7 +165,13 @@ def to_capture(view: OrderView) -> Iterator[int]:
             continue
         if payment.lapsed and payment.remainder() == 0:
             continue  # shipped while the authorization was being replaced
+        if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):
+            continue
         yield number
+
+
+def _can_still_capture(view: OrderView, number: int) -> bool:
+    return not view.payment.closed_by_capture and parcel_value(view, number).amount <= view.payment.remainder()
 
 
 def defers_capture(view: OrderView) -> bool:
@@ -201,18 +213,45 @@ def _has_unpaid_parcel(view: OrderView) -> bool:
 def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the order-level jobs: the cancellation, the hold timers, or the steps up to allocation."""
     order, payment = view.order, view.payment
-    if order.closed:
-        return
-    if order.cancelling:
-        if payment.open is None and not any(f.open or _must_cancel_pick(view, f) for f in view.fulfillments.values()):
-            checks = [job for number in view.fulfillments if (job := _final_label_check(view, number))]
-            yield from checks or [_job(view, Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1)]
+    if order.closed:  # only goods that were accepted later can be unpaid, and no hold can stop repeated declines
+        if payment.lapsed and payment.declined is None and _needs_reauthorization(view):
+            yield from _reauthorization_jobs(view)
+    elif owed_surplus(view):
+        accepted = sum(parcel.accepted is not None for parcel in view.fulfillments.values())
+        yield from _cancellation_jobs(view, SURPLUS, accepted + 1)
+    elif order.cancelling:
+        yield from _cancellation_jobs(view, 0, order.plans + len(order.cancelled_lines) + 1)
     elif order.holds:
         yield from _hold_jobs(view)
     elif ended_unseen(view, policy):
         yield _job(view, Step.AUTHORIZE)
     else:
         yield from _planning_jobs(view, policy)
+
+
+def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[DesiredJob]:
+    """Yield the job once the warehouse and the carrier have said which parcels can still be changed."""
+    if view.payment.open is None and not _has_unsettled_parcel(view):
+        checks = [job for number in view.fulfillments if (job := _final_label_check(view, number))]
+        yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
+
+
+def _has_unsettled_parcel(view: OrderView) -> bool:
+    return any(parcel.open or _must_cancel_pick(view, parcel) for parcel in view.fulfillments.values())
+
+
+def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
+    payment = view.payment
+    if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
+        yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
+
+
+def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
+    """Yield the job that is due now, once it is known whether the parcels that lost units have left."""
+    if view.order.is_incomplete() and _has_unsettled_parcel(view):
+        return
+    checks = [job for n in view.fulfillments if awaits_reallocation(view, n) and (job := _final_label_check(view, n))]
+    yield from checks or [_job(view, Step.ALLOCATE, 0, view.order.plans + 1, release_date(view))]
 
 
 def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -245,15 +284,14 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view)):
         yield _job(view, Step.RISK, 0, order.address + 1)
     elif _needs_reauthorization(view):
-        if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
-            yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
+        yield from _reauthorization_jobs(view)
     elif not order.to_plan():
         return
     elif payment.authorized is None:
         if payment.open is None:
             yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
     elif order.planned_at is None or (order.unplanned() and not order.backorders):
-        yield _job(view, Step.ALLOCATE, 0, order.plans + 1, release_date(view))
+        yield from _allocation_jobs(view)
     else:
         yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
 
@@ -290,7 +328,7 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one b
     """Yield the next jobs for each fulfillment."""
     order = view.order
     unknown = view.payment.open is not None and view.payment.open.unknown
-    blocked = bool(order.holds or order.cancelling or order.risk is None or unknown or _needs_reauthorization(view))
+    blocked = order.risk is None or unknown or _stops_parcels(view) or _needs_reauthorization(view)
     for number, parcel in view.fulfillments.items():
         if parcel.voidable_labels:
             yield from (_job(view, Step.DELIVER, number, ordinal) for ordinal in poll_ordinals(view, number))
@@ -353,24 +391,21 @@ def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJo
 
 
 def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
-    """Return whether a hold, cancellation, address change or voided label requires cancelling an active pick."""
+    """Return whether the order's state, an address change or a voided label requires cancelling an active pick."""
+    if not parcel.picking or parcel.leaving:
+        return False
+    return _stops_parcels(view) or parcel.voided or (parcel.address != view.order.address and not parcel.is_pickup())
+
+
+def _stops_parcels(view: OrderView) -> bool:
     order = view.order
-    return (
-        parcel.picking
-        and not parcel.leaving
-        and bool(
-            order.holds
-            or order.cancelling
-            or parcel.voided
-            or (parcel.address != order.address and not parcel.is_pickup())
-        )
-    )
+    return bool(order.holds or order.cancelling or order.is_incomplete() or owed_surplus(view))
 
 
 def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredJob]:
     """Yield the label refund and delivery tracking for a shipped or cancelled parcel."""
     if parcel.useless_label():
-        yield _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
+        yield _final_label_check(view, number) or _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.under_way():
         yield _job(view, Step.DELIVER, number)
 
@@ -423,9 +458,14 @@ def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
 
 
 def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
-    """Yield the close job once no unit is open or in transit and no capture, void or label refund is due."""
+    """Yield the close job once no unit is open or in transit and no capture, void or label refund is due.
+
+    For a closed order, the job corrects the outcome.
+    """
     order, payment = view.order, view.payment
-    if order.closed or order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy):
+    if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy):
+        return
+    if order.closed and not _has_wrong_outcome(view):
         return
     parcels = [view.fulfillments.get(fulfillment_number(a.fulfillment_id)) for a in order.assignments]
     if any(parcel is None or not parcel.handed_over or parcel.under_way() for parcel in parcels):
@@ -438,3 +478,8 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         and not any(f.useless_label() for f in view.fulfillments.values())
     ):
         yield _job(view, Step.CLOSE)
+
+
+def _has_wrong_outcome(view: OrderView) -> bool:
+    has_changed = any(parcel.accepted or parcel.corrected for parcel in view.fulfillments.values())
+    return has_changed and outcome_of(view.order, view.undelivered()) != view.order.closed

@@ -16,11 +16,11 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import FulfillmentPlanned, LinesCancelled, OrderClosed
+from orderwright.domain.order import AssignmentExtended, FulfillmentPlanned, LinesCancelled, OrderClosed
 from orderwright.domain.payment import Operation
 from orderwright.domain.process import stock_stream
 from orderwright.domain.streams import is_stock_stream, name_of, order_of_key
-from orderwright.domain.values import Money, subtract_units
+from orderwright.domain.values import Money, add_units, subtract_units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -192,7 +192,7 @@ class StockReconciler:
         match event:
             case fulfillments.FulfillmentCreated():
                 self.parcels[event.fulfillment_id] = event
-            case fulfillments.StoodDown() | fulfillments.HandedOver():
+            case fulfillments.StoodDown() | fulfillments.HandedOver() | fulfillments.ShipmentAccepted():
                 self.parcels.pop(entity_id, None)
             case (
                 fulfillments.UnitsTakenOut(units=units)
@@ -201,7 +201,10 @@ class StockReconciler:
             ):
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=subtract_units(parcel.units, units))
-            case FulfillmentPlanned() | LinesCancelled():
+            case fulfillments.UnitsRestored(units=units):
+                parcel = self.parcels[entity_id]
+                self.parcels[entity_id] = structs.replace(parcel, units=add_units(parcel.units, units))
+            case FulfillmentPlanned() | LinesCancelled() | AssignmentExtended():
                 self._set_backorders(entity_id, event)
             case OrderClosed():
                 self.queued.pop(entity_id, None)
@@ -214,7 +217,7 @@ class StockReconciler:
             self.states[stream] = stocks.fold(events, self.states.get(stream))
         self.stock.clear()
 
-    def _set_backorders(self, order_id: str, planned: FulfillmentPlanned | LinesCancelled) -> None:
+    def _set_backorders(self, order_id: str, planned: FulfillmentPlanned | LinesCancelled | AssignmentExtended) -> None:
         waiting: Quantities = {}
         for backorder in planned.backorders:
             key = (stock_stream(backorder.warehouse, backorder.units.sku), order_id)

@@ -11,7 +11,7 @@ from msgspec.structs import asdict
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.returns.commands import Open, Receive, RequestLabel, ReturnCommand, Review, Settle
-from orderwright.domain.returns.events import ReturnEvent, ReturnReceived, ReturnSettled
+from orderwright.domain.returns.events import Resolution, ReturnEvent, ReturnReceived, ReturnSettled
 from orderwright.domain.returns.label import ReturnLabelRequested
 from orderwright.domain.returns.state import Return, Returns, ReturnStatus, evolve, status_after
 from orderwright.domain.values import by_line
@@ -104,6 +104,8 @@ def _settle(settled: ReturnSettled, item: Return) -> Sequence[ReturnEvent]:
         if (earlier.resolution, earlier.fee) == (settled.resolution, settled.fee):
             return []
         raise CommandRefused(f"a return can be settled only once ({earlier.summary()})")
+    if item.is_unbilled() and settled.resolution is not Resolution.NONE:
+        raise CommandRefused("the customer has not paid for these goods, so settle the return without a refund")
     if not item.to_settle():
         raise _wrong_status(item, "be settled")
     return [settled]

@@ -51,8 +51,13 @@ class EarlierRefunds(StrEnum):
     IGNORE = "ignore"
 
 
-class ReturnRequested(TimelineEvent, frozen=True, kw_only=True):
-    """A customer wants to send units back to `warehouse`. `late` means that staff overrode the return window."""
+class ReturnRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A customer wants to send units back to `warehouse`. `late` means that staff overrode the return window.
+
+    `unbilled` units left with `SentAnyway`. The customer has not paid for them, so the return refunds nothing.
+    """
+
+    SCHEMA = 2
 
     number: int
     units: tuple[Units, ...]
@@ -62,9 +67,10 @@ class ReturnRequested(TimelineEvent, frozen=True, kw_only=True):
     by: str
     note: Note
     at: datetime
+    unbilled: bool = False
 
     def summary(self) -> str:
-        late = ", after the return window" if self.late else ""
+        late = ", after the return window" if self.late else ", not paid for" if self.unbilled else ""
         return f"return {self.number} requested: {format_units(self.units)}, reason {self.reason}{late}"
 
 

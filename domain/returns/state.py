@@ -56,6 +56,10 @@ class Return(Struct, frozen=True, kw_only=True):
         opened = self.opened
         return str(opened.reason if isinstance(opened, ReturnRequested) else opened.problem or "replacement_cancelled")
 
+    def is_unbilled(self) -> bool:
+        """Return whether the goods shipped by mistake, so that the customer has not paid for them."""
+        return isinstance(self.opened, ReturnRequested) and self.opened.unbilled
+
     def is_open(self) -> bool:
         """Return whether the return still needs a decision, goods or a settlement."""
         return self.status in {ReturnStatus.REQUESTED, ReturnStatus.APPROVED, ReturnStatus.RECEIVED}
@@ -108,6 +112,10 @@ class Returns(Struct, frozen=True, kw_only=True):
 
     def next_number(self) -> int:
         return len(self.by_number) + 1
+
+    def billed(self) -> dict[int, Return]:
+        """Return the returns and claims for goods that the order had shipped as planned."""
+        return {number: item for number, item in self.by_number.items() if not item.is_unbilled()}
 
     def settlements(self) -> list[ReturnSettled]:
         return [item.settlement for item in self.by_number.values() if item.settlement]

@@ -275,12 +275,13 @@ def collect(
 
 
 @command(app, "parcel")
-def parcel(
+def parcel(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
     number: Annotated[int, typer.Argument(metavar="PARCEL", help="parcel number, as shown by `orders show`", min=1)],
     outcome: Annotated[OutcomeChoice, typer.Argument(help="what happened to the parcel")],
+    correct: Annotated[bool, typer.Option("--correct", help="replace another outcome that is recorded")] = False,
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
@@ -290,5 +291,5 @@ def parcel(
     """
     from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 
-    request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome))
+    request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome), correct=correct)
     return execute(cli, request, key=key, dry_run=dry_run)

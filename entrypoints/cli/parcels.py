@@ -79,9 +79,12 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         list[str] | None,
         typer.Option(
             help="units shipped, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; the remaining "
-            "units ship in another parcel"
+            "units ship in another parcel. Include units that left although they had been removed from the parcel"
         ),
     ] = None,
+    correct: Annotated[
+        bool, typer.Option("--correct", help="replace the tracking number or carrier of a parcel that has shipped")
+    ] = False,
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
@@ -89,7 +92,12 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.shipping.commands import ShipParcel
 
     request = ShipParcel(
-        checked_id(order_id), parcel=parcel, tracking=tracking, carrier=carrier, lines=parse_lines(line)
+        checked_id(order_id),
+        parcel=parcel,
+        tracking=tracking,
+        carrier=carrier,
+        lines=parse_lines(line),
+        correct=correct,
     )
     return execute(cli, request, key=key, dry_run=dry_run)
 

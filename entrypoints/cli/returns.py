@@ -80,6 +80,9 @@ def create(  # noqa: PLR0913 - one parameter per option
     warehouse: Annotated[
         str, typer.Option(help="warehouse to return the goods to (default: the warehouse that shipped them)")
     ] = "",
+    unbilled: Annotated[
+        bool, typer.Option("--unbilled", help="take back goods that shipped after their cancellation or twice")
+    ] = False,
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,
@@ -101,6 +104,7 @@ def create(  # noqa: PLR0913 - one parameter per option
         override_window=override_window,
         warehouse=warehouse,
         note=parse_note(note),
+        unbilled=unbilled,
     )
     return execute(cli, request, key=key, dry_run=dry_run)
 

@@ -59,7 +59,7 @@ def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Can
     return Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
 
 
-def _closed(envelope: Envelope[order.OrderClosed], view: OrderView) -> ClosedOrder:
+def _closed(envelope: Envelope[order.OrderClosed | order.OutcomeCorrected], view: OrderView) -> ClosedOrder:
     return ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
 
 
@@ -68,5 +68,10 @@ EVENT_TYPES = (
     EventType("order.held", "An order was put on hold.", (order.HoldPlaced,), _hold),
     EventType("order.released", "One hold of an order was released.", (order.HoldReleased,), _hold),
     EventType("order.cancelled", "Some or all units were cancelled.", (order.LinesCancelled,), _cancelled),
-    EventType("order.closed", "An order is complete. Refunds can still follow.", (order.OrderClosed,), _closed),
+    EventType(
+        "order.closed",
+        "An order is complete. Refunds can still follow. The event is sent again if the outcome is corrected.",
+        (order.OrderClosed, order.OutcomeCorrected),
+        _closed,
+    ),
 )

@@ -28,9 +28,8 @@ class Parcel(OrderPayload, frozen=True):
 
 def _parcel(envelope: Envelope[Any], view: OrderView) -> Parcel:
     number = envelope.parcel or 0
-    parcel = view.fulfillments[number]
-    if isinstance(envelope.event, fulfillment.SentAnyway):
-        parcel = parcel.as_reported(envelope.event)
+    parcel = view.fulfillments[number].as_shipped()
+    unplanned = envelope.event.units if isinstance(envelope.event, fulfillment.SentAnyway) else ()
     carrier, tracking = (parcel.carrier, parcel.tracking) if parcel.is_numbered else (None, None)
     return Parcel(
         order_id=decode_id(view.order_id),
@@ -38,7 +37,7 @@ def _parcel(envelope: Envelope[Any], view: OrderView) -> Parcel:
         warehouse=(parcel.created.warehouse or None) if parcel.created else None,
         carrier=carrier_name(carrier),
         tracking_number=tracking or None,
-        lines=payload_lines(parcel.units, view),
+        lines=payload_lines(unplanned or parcel.units, view),
     )
 
 
@@ -54,8 +53,15 @@ EVENT_TYPES = (
     EventType("parcel.ready_for_pickup", "A store pickup can be collected.", (fulfillment.ReadyForPickup,), _parcel),
     EventType(
         "parcel.shipped",
-        "A parcel left the warehouse or was collected, or digital goods were released.",
+        "A parcel left the warehouse or was collected, or digital goods were released. Units that left although "
+        "they had been removed from the parcel get an event of their own.",
         (fulfillment.HandedOver, fulfillment.SentAnyway),
+        _parcel,
+    ),
+    EventType(
+        "parcel.tracking_corrected",
+        "Staff corrected the tracking number or the carrier of a shipped parcel.",
+        (fulfillment.TrackingCorrected,),
         _parcel,
     ),
     EventType(

@@ -7,6 +7,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.surplus import unbilled_surplus
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Units, by_line
 
@@ -44,13 +45,18 @@ def returnable_units(view: OrderView) -> Counter[int]:
     return _unreserved(view) - sum(undelivered, Counter[int]())
 
 
+def unbilled_units(view: OrderView) -> Counter[int]:
+    """Return the units that shipped after their cancellation or twice, and can be taken back."""
+    return by_line(units for part in unbilled_surplus(view).values() for units in part)
+
+
 def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Counter[int]:
     """Return the returnable units whose return window is open. Each parcel's window starts at its delivery.
 
     An earlier return counts against the oldest parcels that it was allowed to come from.
     """
     parcels = [(p.delivered_at or now, n) for n, p in shipped_parcels(view).items() if not p.undelivered]
-    earlier = [(i.opened, i.reserved()) for i in view.returns.by_number.values()]
+    earlier = [(i.opened, i.reserved()) for i in view.returns.billed().values()]
     recent = Counter[int]()
     for delivered_at, number in sorted(parcels):
         units = unclaimed_units(view, number)
@@ -68,13 +74,15 @@ def cancelled_replacement_units(view: OrderView) -> Counter[int]:
     """Return the cancelled units of a replacement order that were neither compensated nor shipped anyway."""
     if not view.returns.link:
         return Counter()
-    shipped = [units for p in view.fulfillments.values() if p.sent_anyway and not p.undelivered for units in p.units]
+    parcels = [parcel for parcel in view.fulfillments.values() if parcel.sent_anyway and not parcel.undelivered]
+    shipped = [units for parcel in parcels for units in parcel.shipped_units()]
     return by_line(view.order.cancelled) - by_line(shipped) - view.returns.claimed(None)
 
 
 def origin_warehouse(view: OrderView, quantities: Counter[int]) -> str:
     """Return the warehouse of the parcel that contained most of these units, or an empty string."""
-    parcel = max(shipped_parcels(view).values(), key=lambda p: (by_line(p.units) & quantities).total(), default=None)
+    shipped = [p for _, p in sorted(view.fulfillments.items()) if p.has_left() and p.created and p.created.warehouse]
+    parcel = max(shipped, key=lambda p: (by_line(p.shipped_units()) & quantities).total(), default=None)
     return parcel.created.warehouse if parcel and parcel.created else ""
 
 
@@ -92,4 +100,4 @@ def unclaimed_units(view: OrderView, parcel: int) -> Counter[int]:
 
 
 def _unreserved(view: OrderView) -> Counter[int]:
-    return shipped_units(view) - sum((item.reserved() for item in view.returns.by_number.values()), Counter[int]())
+    return shipped_units(view) - sum((item.reserved() for item in view.returns.billed().values()), Counter[int]())

@@ -20,14 +20,17 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
     by_sku,
     on_fulfillment,
     on_order,
     on_stocks,
+    release,
+    request_check,
     require_placed,
 )
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream
-from orderwright.domain.values import NO_ADDRESS, Units
+from orderwright.domain.values import NO_ADDRESS, Units, common_units, subtract_units
 
 
 def stock_to_allocate(view: OrderView, warehouses: Sequence[warehouse_selection.Warehouse]) -> set[str]:
@@ -64,7 +67,8 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     plan = warehouse_selection.plan(demand, available, warehouses, placed.policy)
     if not plan.parcels and not plan.missing and order.plans and plan.backorders == order.backorders:
         return _wait_for_stock(view, context)
-    parts = (*plan.parcels, ("", digital)) if digital else plan.parcels
+    restored, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
+    parts = (*new_parcels, ("", digital)) if digital else new_parcels
     number = max(view.fulfillments, default=0)
     assignments = tuple(
         orders.Assignment(
@@ -75,10 +79,33 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     command = orders.PlanFulfillment(
         assignments=assignments, backorders=plan.backorders, missing=plan.missing, at=context.now
     )
-    changes = on_order(view, command)
+    changes = restored + on_order(after(view, restored), command)
     for assignment in assignments:
         changes += create_parcel(view, assignment, sender if assignment.warehouse else "carrier", context)
     return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
+
+
+def _complete_waiting_parcels(
+    view: OrderView, parts: Sequence[tuple[str, tuple[Units, ...]]], context: Context
+) -> tuple[Changes, Sequence[tuple[str, tuple[Units, ...]]]]:
+    """Put units back into the parcels of a `ship-complete` order that wait for them. Return the other parts too."""
+    if not view.order.delays_parcels:
+        return (), parts
+    changes: Changes = ()
+    remaining = dict(parts)
+    for number, parcel in view.fulfillments.items():
+        warehouse = parcel.created.warehouse if parcel.created else ""
+        units = common_units(remaining.get(warehouse, ()), parcel.missing)
+        if units and not (parcel.stood_down or parcel.open or parcel.past_pivot()):
+            remaining[warehouse] = subtract_units(remaining[warehouse], units)
+            added = orders.Assignment(
+                fulfillment_id=fulfillment_id(view.order_id, number), warehouse=warehouse, units=units
+            )
+            extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
+            restore = fulfillments.Record(event=fulfillments.UnitsRestored(units=units, at=context.now))
+            changes += on_order(after(view, changes), extend) + on_fulfillment(view, number, restore)
+            changes += _allocate_stock(view, added, context, additional=True)
+    return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
 
 
 def _sender(placed: orders.OrderPlaced, configured: fulfillments.Sender) -> fulfillments.Sender:
@@ -128,9 +155,14 @@ def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
 
 
 def create_parcel(
-    view: OrderView, assignment: orders.Assignment, sender: fulfillments.Sender, context: Context
+    view: OrderView,
+    assignment: orders.Assignment,
+    sender: fulfillments.Sender,
+    context: Context,
+    *,
+    ahead_of_queue: bool = False,
 ) -> Changes:
-    """Create a fulfillment and allocate its stock."""
+    """Create a fulfillment and allocate its stock. For `ahead_of_queue`, see `stocks.Allocate`."""
     number = fulfillment_number(assignment.fulfillment_id)
     create = fulfillments.Create(
         fulfillment_id=assignment.fulfillment_id,
@@ -143,11 +175,46 @@ def create_parcel(
     changes = on_fulfillment(view, number, create)
     if not assignment.warehouse:
         return changes
+    return changes + _allocate_stock(view, assignment, context, ahead_of_queue=ahead_of_queue)
+
+
+def _allocate_stock(view: OrderView, assignment: orders.Assignment, context: Context, **options: bool) -> Changes:
     allocations = []
     for sku, quantity in sorted(by_sku(assignment.units).items()):
-        allocate = stocks.Allocate(fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity)
+        allocate = stocks.Allocate(
+            fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity, **options
+        )
         allocations.append((stock_stream(assignment.warehouse, sku), allocate))
-    return changes + on_stocks(context, allocations)
+    return on_stocks(context, allocations)
+
+
+def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
+    """Remove from parcels, stock and backorders the units that the order has just cancelled or moved."""
+    event = decided[0][1][0] if decided else None
+    if not isinstance(event, orders.LinesCancelled | orders.AssignmentExtended):
+        return ()
+    is_cancellation = isinstance(event, orders.LinesCancelled)
+    kept = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
+    changes: Changes = ()
+    for number, parcel in sorted(view.fulfillments.items()):
+        parcel_id = fulfillment_id(view.order_id, number)
+        if parcel_id not in kept or parcel.stood_down or parcel.created is None:
+            continue
+        removed = subtract_units(parcel.units, kept[parcel_id])
+        command: fulfillments.FulfillmentCommand
+        if not kept[parcel_id]:
+            command = fulfillments.StandDown(reason="cancelled" if is_cancellation else "duplicate", at=context.now)
+        else:
+            command = (fulfillments.TakeOut if is_cancellation else fulfillments.SplitOff)(
+                units=removed, at=context.now
+            )
+        changes += on_fulfillment(view, number, command) + release(
+            parcel.created.warehouse, parcel_id, removed, context
+        )
+        # Whoever cancels a whole parcel expects it not to ship, and its label shows whether it did.
+        if parcel.may_be_packed() and (kept[parcel_id] or not is_cancellation):
+            changes += request_check(view, number, "removal", removed, context)
+    return changes + update_backorders(view, event.backorders, context)
 
 
 def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:

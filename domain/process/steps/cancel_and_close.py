@@ -2,28 +2,22 @@
 
 from collections.abc import Sequence
 
-from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
-from orderwright.domain import stock as stocks
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.scheduling import AUTHORIZATION
-from orderwright.domain.process.steps.allocation import backordered_stock, update_backorders
+from orderwright.domain.process.scheduling import AUTHORIZATION, SURPLUS
+from orderwright.domain.process.steps.allocation import backordered_stock, end_plans
 from orderwright.domain.process.steps.context import (
     Context,
     StepResult,
-    on_fulfillment,
     on_order,
     on_payment,
-    on_stock,
     parcel_stock,
-    release,
 )
+from orderwright.domain.process.steps.surplus_acceptance import accept_owed
 from orderwright.domain.process.warehouse_selection import Warehouse
-from orderwright.domain.streams import fulfillment_id, fulfillment_number
-from orderwright.domain.values import subtract_units
 
 
 def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[str]:
@@ -32,23 +26,12 @@ def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[st
     return backordered_stock(view).union(*(parcel_stock(view, number) for number in open_parcels))
 
 
-def begin_cancel(view: OrderView, _key: JobKey, context: Context) -> StepResult:
+def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Complete a cancellation, or cancel the plans for units that have left in another parcel."""
+    if key.part == SURPLUS:
+        return StepResult(changes=accept_owed(view, context))
     changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
-    cancelled = changes[0][1][0] if changes else None
-    if not isinstance(cancelled, orders.LinesCancelled):
-        return StepResult(changes=changes)
-    for number, parcel in sorted(view.fulfillments.items()):
-        parcel_id = fulfillment_id(view.order_id, number)
-        if parcel_id in cancelled.stood_down and not parcel.stood_down:
-            changes += on_fulfillment(view, number, fulfillments.StandDown(reason="cancelled", at=context.now))
-            for stream in sorted(parcel_stock(view, number)):
-                changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))
-    for reduced in cancelled.reduced:
-        number = fulfillment_number(reduced.fulfillment_id)
-        removed = subtract_units(view.fulfillments[number].units, reduced.units)
-        changes += on_fulfillment(view, number, fulfillments.TakeOut(units=removed, at=context.now))
-        changes += release(reduced.warehouse, reduced.fulfillment_id, removed, context)
-    return StepResult(changes=changes + update_backorders(view, cancelled.backorders, context))
+    return StepResult(changes=changes + end_plans(view, changes, context))
 
 
 def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -72,7 +55,4 @@ def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def begin_close(view: OrderView, _key: JobKey, context: Context) -> StepResult:
-    undelivered = frozenset(
-        fulfillment_id(view.order_id, number) for number, parcel in view.fulfillments.items() if parcel.undelivered
-    )
-    return StepResult(changes=on_order(view, orders.CloseOrder(undelivered=undelivered, at=context.now)))
+    return StepResult(changes=on_order(view, orders.CloseOrder(undelivered=view.undelivered(), at=context.now)))

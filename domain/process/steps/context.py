@@ -14,11 +14,18 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.jobs import JobKey
-from orderwright.domain.process.order_view import OrderStreamEvent, OrderView
+from orderwright.domain.process.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.process.restore import Restore
 from orderwright.domain.process.warehouse_selection import Warehouse
-from orderwright.domain.streams import fulfillment_stream, order_stream, payment_stream, returns_stream, stock_stream
+from orderwright.domain.streams import (
+    fulfillment_stream,
+    order_id_of,
+    order_stream,
+    payment_stream,
+    returns_stream,
+    stock_stream,
+)
 from orderwright.domain.values import Units
 
 StreamEvent = OrderStreamEvent | stocks.StockEvent
@@ -184,6 +191,22 @@ def on_stocks(context: Context, commands: Iterable[tuple[str, stocks.StockComman
     return tuple([change for stream, command in commands for change in on_stock(context, stream, command)])
 
 
+def after(view: OrderView, changes: Changes) -> OrderView:
+    """Return the order after the changes. Those of stock and of other orders are ignored."""
+    for stream, events in changes:
+        if order_id_of(stream) == view.order_id:
+            view = extend(view, stream, events)  # type: ignore[arg-type]
+    return view
+
+
+def request_check(
+    view: OrderView, number: int, cause: fulfillments.CheckCause, units: Sequence[Units], context: Context
+) -> Changes:
+    """Ask a person to check these units, if there are any."""
+    check = fulfillments.CheckRequested(cause=cause, units=tuple(units), at=context.now)
+    return on_fulfillment(view, number, fulfillments.Record(event=check)) if units else ()
+
+
 def require_placed(view: OrderView) -> orders.OrderPlaced:
     if view.order.placed is None:
         raise Poison(f"{view.order_id}: there is no such order")
@@ -218,9 +241,20 @@ def by_sku(units: Sequence[Units]) -> dict[str, int]:
     return total
 
 
+def take_sku(units: Sequence[Units], sku: str, quantity: int) -> tuple[Units, ...]:
+    """Select `quantity` units of a SKU, starting with the last line that has it."""
+    taken = []
+    for item in reversed(units):
+        if item.sku == sku and quantity:
+            count = min(item.quantity, quantity)
+            taken.append(Units(line=item.line, sku=sku, quantity=count))
+            quantity -= count
+    return tuple(taken)
+
+
 def parcel_stock(view: OrderView, number: int) -> set[str]:
-    """Return the stock streams of a parcel's SKUs."""
+    """Return the stock streams of a parcel's SKUs, including removed ones, which could still leave in it."""
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.created is None:
         return set()
-    return {stock_stream(parcel.created.warehouse, units.sku) for units in parcel.units}
+    return {stock_stream(parcel.created.warehouse, units.sku) for units in parcel.units + parcel.removed}

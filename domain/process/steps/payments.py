@@ -218,7 +218,7 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
     command = payments.StartCapture(
         fulfillment_id=parcel_id,
         amount=amount,
-        allowance=value_handed_over(view),
+        allowance=_capture_allowance(view),
         at=context.now,
         last=last,
         along=other_shares,
@@ -235,6 +235,12 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
         last=last,
     )
     return external_call(changes, request, _pending_since(view), context)
+
+
+def _capture_allowance(view: OrderView) -> Money:
+    """Return the limit for all captures. A refunded prepayment is recorded as a capture, but paid for no goods."""
+    refunded = view.payment.captured.get(fulfillment_id(view.order_id, 0))
+    return value_handed_over(view) + refunded if refunded else value_handed_over(view)
 
 
 def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:

@@ -3,7 +3,7 @@
 A pick request asks the warehouse to pick and ship one parcel.
 
 If the shop's own staff pick the parcel, these steps call no external service. Staff then report shipments and missing
-units manually, and this module records those reports.
+units manually.
 """
 
 from collections.abc import Sequence
@@ -17,15 +17,15 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.jobs import JobKey
-from orderwright.domain.process.order_view import OrderView, extend
+from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.scheduling import LIST_RECHECK
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
     by_sku,
     external_call,
     idempotency_key,
@@ -33,12 +33,12 @@ from orderwright.domain.process.steps.context import (
     on_order,
     on_payment,
     on_stock,
-    parcel_stock,
     release,
     require_placed,
     unexpected_response,
     with_hold,
 )
+from orderwright.domain.process.steps.departures import pickup_reference, record_shipped, require_parcel
 from orderwright.domain.process.steps.parcels import defer_until_payable
 from orderwright.domain.process.steps.payments import expires_too_soon
 from orderwright.domain.streams import fulfillment_id, stock_stream
@@ -66,15 +66,10 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
         person=(*view.order.former_people, placed.person)[parcel.address],
         units=parcel.units,
         service=placed.service,
-        tracking=parcel.tracking or _pickup_reference(view, key.part),
+        tracking=parcel.tracking or pickup_reference(view, key.part),
         due=due if changes else parcel.due or due,
     )
     return external_call(changes, request, parcel.open_since, context)
-
-
-def _pickup_reference(view: OrderView, number: int) -> str:
-    """Return the substitute for a store pickup's tracking number, which warehouse services require."""
-    return f"{decode_id(view.order_id)}-{number}"
 
 
 def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -150,39 +145,13 @@ def conclude_stand_down(view: OrderView, key: JobKey, response: outside.Answer, 
     return StepResult(changes=on_fulfillment(view, key.part, command))
 
 
-def record_shipped(view: OrderView, number: int, context: Context, *, by: str, tracking: str, carrier: str) -> Changes:
-    """Mark the whole parcel as shipped and deduct its stock. Raises `CommandRefused`."""
-    parcel = require_parcel(view, number)
-    if parcel.is_pickup() and tracking == _pickup_reference(view, number):
-        tracking = ""  # the warehouse service repeated the value from the request
-    report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now)
-    changes = on_fulfillment(view, number, report)
-    if changes and not parcel.stood_down:
-        parcel_id = fulfillment_id(view.order_id, number)
-        for stream in sorted(parcel_stock(view, number)):
-            changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=parcel_id))
-        if HoldReason.SHIPPING_LABEL in view.order.holds and _parcels_without_labels(view) == [number]:
-            resolved = orders.ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=by, at=context.now)
-            changes += on_order(view, resolved)
-    return changes
-
-
-def _parcels_without_labels(view: OrderView) -> list[int]:
-    """Return the unshipped parcels whose label was rejected or voided."""
-    return [
-        number
-        for number, parcel in view.fulfillments.items()
-        if (parcel.voided or parcel.label_error) and not (parcel.handed_over or parcel.stood_down)
-    ]
-
-
 def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
     """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
 
     An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off.
     """
     parcel = require_parcel(view, number)
-    missing = units_in(parcel, missing)
+    missing = units_in(parcel.units, missing)
     parcel_id = fulfillment_id(view.order_id, number)
     warehouse = parcel.created.warehouse if parcel.created else ""
     report = fulfillments.ReportShortPick(units=missing, cause=SHORT_PICK, by=by, at=context.now)
@@ -191,8 +160,9 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):
         stream = stock_stream(warehouse, sku)
-        free = context.stock[stream].on_hand - context.stock[stream].allocated
-        write_off = stocks.Adjust(quantity=-free, reason=SHORT_PICK, by=by, at=context.now)
+        write_off = stocks.Adjust(
+            quantity=-context.stock[stream].unallocated(), reason=SHORT_PICK, by=by, at=context.now
+        )
         changes += on_stock(context, stream, write_off)
     return changes
 
@@ -202,8 +172,7 @@ def _apply_reported_shortage(
 ) -> Changes:
     """Apply a warehouse service's short pick, ignoring units removed from the parcel since the request."""
     changes = on_fulfillment(view, number, command)
-    for stream, events in changes:
-        view = extend(view, stream, events)  # type: ignore[arg-type]
+    view = after(view, changes)
     parcel = view.fulfillments[number]
     contents = {units.line: units.quantity for units in parcel.units}
     still_missing = [
@@ -216,16 +185,9 @@ def _apply_reported_shortage(
     )
 
 
-def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
-    parcel = view.fulfillments.get(number)
-    if parcel is None or parcel.created is None or not parcel.created.warehouse:
-        raise CommandRefused(f"there is no parcel {number} in this order; check the parcel number", field="parcel")
-    return parcel
-
-
-def units_in(parcel: fulfillments.Fulfillment, requested: Sequence[Units]) -> tuple[Units, ...]:
+def units_in(parcel: Sequence[Units], requested: Sequence[Units]) -> tuple[Units, ...]:
     """Return the requested units with their SKUs. Raises `CommandRefused` if the parcel contains fewer."""
-    contents = {units.line: units for units in parcel.units}
+    contents = {units.line: units for units in parcel}
     for units in requested:
         if units.line not in contents or units.quantity > contents[units.line].quantity:
             quantity = contents[units.line].quantity if units.line in contents else 0

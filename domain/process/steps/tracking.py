@@ -23,7 +23,7 @@ from orderwright.domain.process.steps.context import (
     unexpected_response,
     with_hold,
 )
-from orderwright.domain.process.steps.picking import record_shipped
+from orderwright.domain.process.steps.departures import record_shipped
 from orderwright.domain.streams import process_stream
 
 CANCELLED_LABEL_POLL_PERIOD = timedelta(days=7)
@@ -74,7 +74,7 @@ def tracking_interval(in_transit: timedelta) -> timedelta:
 def stock_to_ship(view: OrderView, number: int) -> set[str]:
     """Return the stock streams that a carrier scan would change. Tracking a shipped parcel locks no stock."""
     parcel = view.fulfillments.get(number)
-    return parcel_stock(view, number) if parcel and not (parcel.handed_over or parcel.stood_down) else set()
+    return parcel_stock(view, number) if parcel and not parcel.has_left() else set()
 
 
 def _checked_label(view: OrderView, key: JobKey) -> fulfillments.LabelPurchased:

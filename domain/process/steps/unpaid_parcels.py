@@ -31,7 +31,7 @@ def unpaid_parcel_numbers(view: OrderView) -> list[int]:
 
 def reauthorize(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
     """Request a new authorization for the outstanding amount. Raises `CommandRefused` if no payment failed."""
-    changes = on_payment(view, payments.AskAgain(at=now))
+    changes = on_payment(view, payments.AskAgain(at=now, always=bool(view.order.closed and view.payment.declined)))
     if not unpaid_parcel_numbers(view):
         raise CommandRefused(_NO_UNPAID_PARCELS)
     return changes + _release_payment_hold(view, by, note, now)

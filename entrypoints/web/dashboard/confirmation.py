@@ -128,7 +128,7 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
     if summary:
         message += f" Effect: {summary}."
     if result.effect.unbilled:
-        message += " Correct the stock and recall the parcel."
+        message += " Charge for the goods or take them back."
     if result.awaited:
         message += " The cancellation completes when the pending external calls finish."
     return replace(success, message=message, is_warning=not result.applied and not summary)

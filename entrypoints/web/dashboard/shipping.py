@@ -20,7 +20,7 @@ from orderwright.application.shipping.commands import (
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
 from orderwright.application.shipping.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.steps.picking import require_parcel
+from orderwright.domain.process.steps.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id

@@ -13,7 +13,7 @@ from orderwright.domain.order import LinesCancelled
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps import parcels, picking
+from orderwright.domain.process.steps import departures, parcels, picking
 from orderwright.domain.process.steps.allocation import begin_allocate, split_physical_and_digital, stock_to_allocate
 from orderwright.domain.process.steps.context import (
     Changes,
@@ -76,7 +76,7 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
     """Record that a parcel has shipped. Without a tracking number, it counts as delivered after the usual time."""
     parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
     if tracking or parcel.tracking or parcel.is_pickup():
-        return picking.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
+        return departures.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
     handed_over = fulfillments.HandedOver(key=f"{parcel_id}:shipped", scan_id="", at=context.now)
     deductions = ((stream, ConfirmShipped(fulfillment_id=parcel_id)) for stream in sorted(parcel_stock(view, number)))
     return ((fulfillment_stream(view.order_id, number), (handed_over,)), *on_stocks(context, deductions))

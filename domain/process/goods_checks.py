@@ -1,0 +1,98 @@
+"""Find the open requests to check a parcel or the stock, and explain them to an operator."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
+from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.values import Units, add_units
+
+CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal")
+"""The checks that a report of the shipped units answers."""
+
+
+class Check(NamedTuple):
+    """An open check. `key` is its key on the needs-attention list."""
+
+    key: str
+    parcel: int
+    request: CheckRequested
+
+
+def open_checks(view: OrderView, number: int) -> Iterator[Check]:
+    """Yield the parcel's checks that were neither answered nor dismissed."""
+    parcel = view.fulfillments[number]
+    for index, request in enumerate(parcel.checks):
+        key = f"check-{number}-{index + 1}"
+        is_answered = request.cause in CONTENT_CAUSES and index < parcel.confirmed
+        if not (is_answered or key in view.process.dismissed):
+            yield Check(key, number, request)
+
+
+def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
+    """Return the units of the parcel's open checks with these causes."""
+    checks = [check.request for check in open_checks(view, number) if check.request.cause in causes]
+    return add_units((), [units for request in checks for units in request.units])
+
+
+def left_with_unknown_contents(view: OrderView) -> list[int]:
+    """Return the shipped parcels that may have contained units which a write-off had taken from them."""
+    return [n for n, parcel in view.fulfillments.items() if parcel.has_left() and questioned_units(view, n, "shortage")]
+
+
+def is_relevant(view: OrderView, check: Check) -> bool:
+    """Return whether a person must act. A delay matters only while the order waits for the units."""
+    lines = {units.line for units in check.request.units}
+    return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
+
+
+def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per cause
+    """Return the problem, the next step in words, and its CLI command."""
+    number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
+    order_id, warehouse = shell_quote_id(view.order_id), parcel.created.warehouse if parcel.created else ""
+    dismiss = f"orderwright attention dismiss {order_id} {check.key} --reason ..."
+    recount = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
+    match check.request.cause:
+        case "shortage" | "removal" if parcel.has_left():
+            return (
+                f"Parcel {number} has shipped, and may have contained {units} that had been removed from it",
+                "Report all units that it contained.",
+                f"orderwright parcels shipped {order_id} --parcel {number} --line LINE:QUANTITY",
+            )
+        case "shortage":
+            return _shortage(number, units, parcel), _SHORTAGE_ACTION, dismiss
+        case "removal":
+            problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
+            return problem, "Take the units out, then dismiss this item. If they have left, report them.", dismiss
+        case "delay":
+            problem = f"A write-off took {units} from this order, which now waits for stock"
+            return problem, "Tell the customer about the delay, then dismiss this item.", dismiss
+        case "count":
+            problem = f"{units} were written off at {warehouse} while parcels such as {number} may have been packed"
+            return problem, "If that count missed packed parcels, correct it. Then dismiss this item.", dismiss
+        case "deduction":
+            return (
+                f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong",
+                recount,
+                dismiss,
+            )
+        case "undeducted":
+            first = check.request.units[0]
+            return (
+                f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from",
+                "Write the units off, unless a count has already done so. Then dismiss this item.",
+                f"orderwright stock adjust {warehouse} {shell_quote_id(first.sku)} -{first.quantity} --reason ...",
+            )
+
+
+_SHORTAGE_ACTION = (
+    "Look for the parcel. If it ships with these units, report it with `parcels shipped --line`, so that they do not "
+    "ship again. Otherwise, dismiss this item."
+)
+
+
+def _shortage(number: int, units: str, parcel: Fulfillment) -> str:
+    told = ". The customer was told that it is ready for pickup" if parcel.ready_for_pickup else ""
+    return f"A write-off took {units} from parcel {number}, which may already be packed{told}"

@@ -1,0 +1,67 @@
+"""Find an order's surplus: the units that left in a parcel although they were cancelled or removed from it.
+
+A surplus unit is in one of three states. If the order still has to ship such a unit, a worker accepts the surplus in
+its place. If the unit was cancelled, an operator can charge for it. Otherwise it has shipped twice.
+"""
+
+from collections.abc import Sequence
+
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.values import Units, common_units, subtract_units
+
+UnitsByParcel = dict[int, tuple[Units, ...]]
+
+
+def surplus(view: OrderView) -> UnitsByParcel:
+    """Return the units that were neither accepted as a shipment nor included in a return."""
+    unaccepted = {number: parcel.sent for number, parcel in view.fulfillments.items() if parcel.sent}
+    if not unaccepted:
+        return {}
+    for accepted in filter(None, (parcel.accepted for parcel in view.fulfillments.values())):
+        unaccepted[accepted.source] = subtract_units(unaccepted[accepted.source], accepted.units)
+    returned = [
+        Units(line=line, sku="", quantity=quantity)
+        for item in view.returns.by_number.values()
+        if item.is_unbilled()
+        for line, quantity in item.reserved().items()
+    ]
+    # A parcel that came back is the most likely source of returned goods.
+    candidates = dict(
+        sorted(unaccepted.items(), key=lambda entry: view.fulfillments[entry[0]].undelivered != "returned")
+    )
+    return _without(unaccepted, _take(candidates, returned))
+
+
+def owed_surplus(view: OrderView) -> UnitsByParcel:
+    """Return the surplus that can replace units which the order still has to ship."""
+    units = _with_customer(view)
+    return units and _take(units, open_units(view.order, view.handed_over()))
+
+
+def unbilled_surplus(view: OrderView) -> UnitsByParcel:
+    """Return the surplus about which an operator must decide."""
+    return _without(surplus(view), owed_surplus(view))
+
+
+def cancelled_surplus(view: OrderView) -> UnitsByParcel:
+    """Return the surplus for which an operator can charge, because the customer ordered and then cancelled it."""
+    return _take(_without(_with_customer(view), owed_surplus(view)), view.order.cancelled)
+
+
+def _with_customer(view: OrderView) -> UnitsByParcel:
+    units = surplus(view)
+    return units and {number: part for number, part in units.items() if not view.fulfillments[number].undelivered}
+
+
+def _take(by_parcel: UnitsByParcel, limit: Sequence[Units]) -> UnitsByParcel:
+    """Select units parcel by parcel, up to `limit` in total."""
+    taken = {}
+    for number, units in by_parcel.items():
+        if part := common_units(units, limit):
+            taken[number], limit = part, subtract_units(limit, part)
+    return taken
+
+
+def _without(by_parcel: UnitsByParcel, removed: UnitsByParcel) -> UnitsByParcel:
+    return {n: rest for n, units in by_parcel.items() if (rest := subtract_units(units, removed.get(n, ())))}

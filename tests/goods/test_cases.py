@@ -1,0 +1,144 @@
+"""Parcels that leave although Orderwright has cancelled or changed them. `o1` has 3 cups and a pot."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.values import by_line
+from tests.returns.shop import ReturnsShop
+
+TOTAL = 4499
+
+
+@pytest.fixture
+def shop():
+    with closing(ReturnsShop()) as shop:
+        shop.receive("cup", 3)
+        shop.receive("pot", 1)
+        yield shop
+        assert list(reconcile_stock(shop.store)) == []
+        assert [job.key for job in shop.store.runs() if job.state == "dead"] == []
+
+
+def pick_list(shop, order_id="o1"):
+    return {n: dict(by_line(p.units)) for n, p in shop.view(order_id).fulfillments.items() if p.picking}
+
+
+def write_off(shop, sku, quantity):
+    return shop.do(c.AdjustStock("north", sku, -quantity, reason="count"))
+
+
+def on_hand(shop, warehouse="north"):
+    return [shop.stock(sku, warehouse).on_hand for sku in ("cup", "pot")]
+
+
+def summary(shop):
+    return fold_order(sorted(shop.store.read_orders(["o1"]), key=lambda recorded: recorded.position))
+
+
+def test_a_parcel_that_a_count_missed_replaces_the_new_plan(shop):
+    shop.submit()
+    shop.receive("cup", 3, "south")
+    shop.receive("pot", 1, "south")
+    write_off(shop, "cup", 3)
+    write_off(shop, "pot", 1)
+    assert 1 not in pick_list(shop)
+
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1", lines={1: 3, 2: 1}))
+
+    assert pick_list(shop) == {}
+    assert (on_hand(shop), on_hand(shop, "south"), shop.stock("cup", "south").allocated) == ([0, 0], [3, 1], 0)
+    assert shop.amounts("captures") == [TOTAL]
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    assert (summary(shop).outcome, summary(shop).fulfillment, summary(shop).parcels) == ("delivered", "delivered", 1)
+
+
+def test_a_reduced_parcel_with_unknown_contents_holds_the_order_until_they_are_reported(shop):
+    shop.submit()
+    shop.receive("pot", 1, "south")
+    write_off(shop, "pot", 1)
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1"))
+    assert (pick_list(shop), shop.items()) == ({}, ["check-1-1"])
+
+    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1}))
+
+    assert (pick_list(shop), shop.view("o1").order.holds) == ({}, {})
+    assert sum(shop.amounts("captures")) == TOTAL
+    assert (on_hand(shop), shop.stock("pot", "south").available()) == ([0, 0], 1)
+
+
+def test_a_write_off_takes_units_from_the_order_that_has_progressed_least(shop):
+    shop.receive("cup", 3)
+    shop.receive("pot", 1)
+    shop.submit("o1")
+    shop.submit("o2")
+    shop.do(c.HoldOrder("o1", reason="OTHER"))
+    assert write_off(shop, "pot", 1).effect.other_orders == ("o1",)
+
+
+@pytest.mark.parametrize(
+    "report", [c.AdjustStock("north", "cup", -1, reason="count"), c.ReportShortPick("o1", lines={1: 1})]
+)
+def test_a_ship_complete_order_waits_for_a_missing_unit_and_keeps_its_parcel(shop, report):
+    shop.submit(policy=ShippingPolicy.COMPLETE)
+    shop.do(report)
+    assert pick_list(shop) == {}
+    shop.do(c.ReceiveStock("north", "cup", 1, delivery="late"))
+    assert pick_list(shop) == {1: {1: 3, 2: 1}}
+
+
+@pytest.fixture
+def sent_anyway(shop):
+    shop.submit()
+    shop.do(c.CancelOrder("o1", reason="customer"))
+    assert shop.do(c.ShipParcel("o1", parcel=1, tracking="T1")).effect.unbilled
+    assert (on_hand(shop), shop.items(), shop.amounts("captures")) == ([0, 0], ["unbilled-1"], [])
+    return shop
+
+
+@pytest.mark.parametrize(("how", "captures"), [("again", [TOTAL]), ("elsewhere", []), ("written_off", [])])
+def test_staff_can_charge_for_a_cancelled_parcel_that_left(sent_anyway, how, captures):
+    sent_anyway.do(c.CollectPayment("o1", how=how))
+    assert (sent_anyway.amounts("captures"), sent_anyway.items()) == (captures, [])
+    sent_anyway.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    assert summary(sent_anyway).outcome == "delivered"
+
+
+def test_staff_can_take_back_a_cancelled_parcel_but_not_refund_it(sent_anyway):
+    sent_anyway.do(c.CreateReturn("o1"))
+    with pytest.raises(CommandRefused, match="has not paid"):
+        sent_anyway.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="refund"))
+    sent_anyway.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="none"))
+    assert (on_hand(sent_anyway), sent_anyway.items()) == ([3, 1], [])
+
+
+def test_units_that_left_but_belong_to_another_order_are_listed(shop):
+    shop.submit("o1")
+    shop.do(c.CancelOrder("o1", reason="customer"))
+    shop.submit("o2")
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1"))
+    assert shop.items() == ["unbilled-1", "check-1-1"]
+
+
+def test_other_tracking_data_is_refused_unless_it_is_a_correction(shop):
+    shop.submit()
+    shop.do(c.ShipParcel("o1", tracking="1ZTYPO", carrier="UPS"))
+    assert shop.do(c.ShipParcel("o1", tracking="1ZTYPO")).status == "no_change"
+    with pytest.raises(CommandRefused, match="already recorded as shipped with UPS 1ZTYPO"):
+        shop.do(c.ShipParcel("o1", tracking="1ZRIGHT"))
+    shop.do(c.ShipParcel("o1", tracking="1ZRIGHT", correct=True))
+    assert summary(shop).parcel_details[0]["tracking"] == "1ZRIGHT"
+
+
+def test_a_corrected_delivery_corrects_the_outcome_of_the_closed_order(shop):
+    shop.submit()
+    shop.ship(outcome="delivered")
+    with pytest.raises(CommandRefused, match="already recorded as delivered"):
+        shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost", correct=True))
+    assert (summary(shop).outcome, summary(shop).units_delivered, shop.items()) == ("undelivered", 0, ["parcel-1"])

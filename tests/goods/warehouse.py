@@ -1,0 +1,207 @@
+"""A model of the physical warehouses: each unit is on a shelf, in a packed parcel or with the carrier.
+
+Staff act at random and tell Orderwright late, partly or not at all. `violations` compares the records with the goods.
+"""
+
+from collections import Counter
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import timedelta
+from random import Random
+
+from msgspec.structs import replace
+
+from orderwright import commands as c
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.outside import ParcelStatus
+from orderwright.domain.process.capture_amounts import gross_value
+from orderwright.domain.process.order_problems import Kind, order_items
+from orderwright.domain.values import by_line
+from tests.returns.shop import WAREHOUSES, ReturnsShop
+
+SKUS = {1: "cup", 2: "pot"}
+GOODS_KINDS = {Kind.PARCEL_CHECK, Kind.STOCK_CHECK, Kind.SHIPPED_AFTER_CANCEL}
+
+
+@dataclass
+class Box:
+    """A packed parcel. One that a count missed after its cancellation is at the loading dock, and will leave."""
+
+    order_id: str
+    number: int
+    warehouse: str
+    lines: Counter[int]
+    tracking: str
+    at_dock: bool = False
+    left: bool = False
+    reported: bool = False
+
+
+class PhysicalWarehouse:
+    def __init__(self, seed):
+        self.random, self.shop = Random(seed), ReturnsShop()
+        self.shelves = Counter[tuple[str, str]]()
+        self.orders, self.boxes, self.scanned, self.log = [], [], set(), []
+        carrier = self.shop.world.services.carrier
+        buy = carrier.buy_label
+        carrier.buy_label = lambda request: replace(buy(request), voidable=True)
+        carrier.track = lambda request: ParcelStatus(
+            status="in_transit",
+            at=self.shop.store.now(),
+            scanned=request.tracking in self.scanned,
+            poll_after=timedelta(minutes=10),
+        )
+
+    def run(self, steps):
+        actions = [self.submit, self.receive, self.count, self.lose, self.cancel, self.hold, self.unpack, self.scan]
+        for action in [self.receive, self.receive, self.receive, self.submit]:
+            action()
+        for _ in range(steps):
+            self.random.choice([*actions, self.pack, self.pack, self.count, self.leave, self.report])()
+        for box in [box for box in self.boxes if not box.left]:
+            self.unpack(box) if self.random.random() < 0.3 and not box.at_dock else self.leave(box)
+        for box in [box for box in self.boxes if not box.reported]:
+            self.report(box) if self.random.random() < 0.5 else self.scan(box)
+
+    # --- what people do ---
+
+    def submit(self):
+        self.orders.append(f"o{len(self.orders) + 1}")
+        policy = self.random.choice(list(ShippingPolicy))
+        self.log.append(f"submit {self.orders[-1]} {policy}")
+        self.shop.submit(self.orders[-1], policy=policy)
+
+    def receive(self):
+        (warehouse, sku), quantity = self._shelf(), self.random.randint(1, 4)
+        self.shelves[warehouse, sku] += quantity
+        self._do(c.ReceiveStock(warehouse, sku, quantity, delivery=f"d{len(self.log)}"))
+
+    def count(self):
+        """Count one shelf, and overlook the packed parcels."""
+        warehouse, sku = self._shelf()
+        for box in self.boxes:
+            box.at_dock |= (box.warehouse, box.left) == (warehouse, False) and self._parcel(box).stood_down
+        if difference := self.shelves[warehouse, sku] - self.shop.stock(sku, warehouse).on_hand:
+            self._do(c.AdjustStock(warehouse, sku, difference, reason="count"))
+
+    def lose(self):
+        warehouse, sku = self._shelf()
+        if self.shelves[warehouse, sku] and self._do(c.AdjustStock(warehouse, sku, -1, reason="damaged")):
+            self.shelves[warehouse, sku] -= 1
+
+    def cancel(self):
+        lines = self.random.choice([None, {1: 1}, {1: 2}, {2: 1}])
+        self._do(c.CancelOrder(self.random.choice(self.orders), reason="customer", lines=lines))
+
+    def hold(self):
+        order_id = self.random.choice(self.orders)
+        self._do(c.HoldOrder(order_id, reason="OTHER"))
+        self._do(c.ReleaseOrder(order_id, reason="OTHER"))
+
+    def pack(self):
+        packed = {(box.order_id, box.number) for box in self.boxes}
+        listed = [
+            (order_id, number, parcel)
+            for order_id in self.orders
+            for number, parcel in self.shop.view(order_id).fulfillments.items()
+            if parcel.picking and (order_id, number) not in packed
+        ]
+        if not listed:
+            return
+        order_id, number, parcel = self.random.choice(listed)
+        box = Box(order_id, number, parcel.created.warehouse, by_line(parcel.units), parcel.tracking)
+        on_shelf = Counter({line: self.shelves[box.warehouse, sku] for line, sku in SKUS.items()})
+        if missing := box.lines - on_shelf:
+            for other in self.boxes:  # a short pick also writes off the unallocated stock
+                other.at_dock |= not other.left and self._parcel(other).stood_down
+            self._do(c.ReportShortPick(order_id, parcel=number, lines=dict(missing), additional=True))
+            return
+        self._move(box, -1)
+        self.boxes.append(box)
+        self.log.append(f"pack {box}")
+
+    def unpack(self, box=None):
+        if box := box or self._choose(lambda box: not (box.left or box.at_dock)):
+            self._move(box, +1)
+            self.boxes.remove(box)
+            self.log.append(f"unpack {box}")
+
+    def leave(self, box=None):
+        """Give a parcel to the carrier, whatever has happened to its order."""
+        if box := box or self._choose(lambda box: not box.left):
+            box.left = True
+            self.log.append(f"leave {box}")
+
+    def report(self, box=None):
+        if box := box or self._choose(lambda box: box.left and not box.reported):
+            lines = self.random.choice([None, dict(box.lines)])
+            self._do(c.ShipParcel(box.order_id, parcel=box.number, lines=lines), may_fail=False)
+            box.reported = True
+
+    def scan(self, box=None):
+        if box := box or self._choose(lambda box: box.left and not box.reported):
+            self.scanned.add(box.tracking)
+            box.reported = True
+            self.log.append(f"scan {box}")
+            self.shop.store.clock.advance(timedelta(minutes=10))
+            self.shop.work()
+
+    # --- invariants ---
+
+    def violations(self):
+        found = [f"reconcile: {difference}" for difference in reconcile_stock(self.shop.store)]
+        found += [f"dead letter: {job}" for job in self.shop.store.runs() if job.state == "dead"]
+        listed = ""
+        for order_id in self.orders:
+            view = self.shop.view(order_id)
+            items = [item for item in order_items(view) if item.kind in GOODS_KINDS]
+            listed += " ".join(item.problem for item in items)
+            found += self._order_violations(view, is_listed=bool(items))
+        for warehouse in WAREHOUSES:
+            for sku in SKUS.values():
+                recorded, physical = self.shop.stock(sku, warehouse).on_hand, self.shelves[warehouse, sku]
+                if recorded != physical and sku not in listed:
+                    found.append(f"stock: {recorded} x {sku} recorded at {warehouse}, {physical} on the shelf")
+        return found
+
+    def _order_violations(self, view, *, is_listed):
+        order_id, placed = view.order_id, view.order.placed
+        left = sum((box.lines for box in self.boxes if box.order_id == order_id), Counter())
+        wanted = Counter({line.number: line.quantity for line in placed.lines}) - by_line(view.order.cancelled)
+        listed = by_line(units for parcel in view.fulfillments.values() if parcel.picking for units in parcel.units)
+        if (left + listed) - wanted and not is_listed:
+            yield f"twice: {order_id} wants {wanted}, but {left} left and {listed} are on the pick list"
+        if view.payment.captured_total() > gross_value(placed, left & wanted):
+            yield f"overcharged: {order_id} paid {view.payment.captured_total()} for {left}"
+        if placed.policy is ShippingPolicy.COMPLETE and listed and view.order.to_plan():
+            yield f"incomplete: {order_id} has {listed} on the pick list"
+        row = fold_order(sorted(self.shop.store.read_orders([order_id]), key=lambda recorded: recorded.position))
+        shipped = by_line(
+            units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units
+        )
+        if (row.units_shipped, row.units_cancelled) != (shipped.total(), by_line(view.order.cancelled).total()):
+            yield f"summary: {row}"
+
+    def _do(self, command, *, may_fail=True):
+        self.log.append(repr(command))
+        with suppress(*([CommandRefused] if may_fail else [])):
+            return self.shop.do(command)
+        self.log[-1] += " (refused)"
+        return None
+
+    def _shelf(self):
+        return self.random.choice(WAREHOUSES), self.random.choice(list(SKUS.values()))
+
+    def _choose(self, condition):
+        boxes = [box for box in self.boxes if condition(box)]
+        return self.random.choice(boxes) if boxes else None
+
+    def _parcel(self, box):
+        return self.shop.view(box.order_id).fulfillments[box.number]
+
+    def _move(self, box, sign):
+        for line, quantity in box.lines.items():
+            self.shelves[box.warehouse, SKUS[line]] += sign * quantity
