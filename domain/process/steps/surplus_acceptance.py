@@ -82,7 +82,8 @@ def _accept(
     commands: list[fulfillments.FulfillmentCommand] = [create, fulfillments.Record(event=accepted)]
     if parcel.delivered or parcel.is_pickup():
         commands.append(fulfillments.RecordDelivered(at=parcel.delivered_at or report.at))
-    return number, changes + on_fulfillment(view, number, *commands) + end_plans(view, changes, context)
+    ended = () if was_cancelled else end_plans(view, changes, context)  # cancelled units have no plans
+    return number, changes + on_fulfillment(view, number, *commands) + ended
 
 
 def _renew_authorization(view: OrderView, context: Context) -> Changes:
