@@ -3,12 +3,14 @@
 from collections.abc import Callable, Iterator
 
 from tests.checker.evidence import Event, Evidence, split_fulfillment
-from tests.checker.reference_model import OrderModel, parcel_kind
+from tests.checker.reference_model import OrderModel, by_line, parcel_kind
 from tests.checker.verdict import Findings
 
 Positions = dict[tuple[str, str], int]
 PREPAID_PREFIXES = ("pi_", "cs_")
 """Prefixes of Stripe tokens for payments that were already made at checkout."""
+_ADDITIONS = ("SentAnyway", "UnitsRestored")
+"""The events that add units to a parcel after its first allocation."""
 
 
 def causes_come_first(evidence: Evidence) -> Findings:
@@ -20,8 +22,11 @@ def causes_come_first(evidence: Evidence) -> Findings:
                 yield order_id, f"{event.type} at {event.position} {problem}"
             model.apply(event)
             positions[event.type, _subject(event)] = event.position
+            if event.type in _ADDITIONS:
+                streams = model.parcel_of(event).by_stream(event.data.get("units", []))
+                positions |= {(event.type, f"{stream} {event.subject}"): event.position for stream in streams}
         for parcel in model.shipped_parcels():
-            for stream in parcel.by_stream():
+            for stream in () if parcel.source else parcel.by_stream():  # K13 checks the deduction of surplus
                 if ("StockShipped", f"{stream} {parcel.fulfillment_id}") not in positions:
                     yield parcel.fulfillment_id, f"was handed over, but never left {stream}"
 
@@ -36,6 +41,8 @@ def _requires_risk_check(event: Event, model: OrderModel, positions: Positions) 
     token = event.data.get("token") or model.placed["payment_token"]
     if token.startswith(PREPAID_PREFIXES) and model.cancelled == model.ordered:
         return  # the checkout payment is only looked up so that it can be returned
+    if model.outcome and model.unpaid_surplus():
+        return  # an operator charges for cancelled goods that have left
     if model.risk in (None, "reject"):
         yield f"though the risk is {model.risk}"
     yield from _requires_active_order(event, model, positions)
@@ -73,6 +80,9 @@ def _requires_plan(event: Event, model: OrderModel, positions: Positions) -> Ite
 def _requires_parcel(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     fulfillment_id = event.data["fulfillment_id"]
     parcel = model.parcels.get(split_fulfillment(fulfillment_id)[1])
+    allocated = positions.get(("StockAllocated", _subject(event)), 0)
+    if allocated and any(positions.get((name, _subject(event)), 0) > allocated for name in _ADDITIONS):
+        return  # K13 and K14 check the quantity
     if parcel is None or parcel.by_stream()[event.stream] != event.data["quantity"]:
         yield f"allocates {event.data['quantity']} units, which does not match parcel {fulfillment_id}"
 
@@ -89,8 +99,16 @@ def _requires_stock_and_label(event: Event, model: OrderModel, positions: Positi
 
 def _requires_handover(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     fulfillment_id = str(event.data["fulfillment_id"])
-    if ("HandedOver", fulfillment_id) not in positions:
+    unplanned = ("SentAnyway", _subject(event)) if event.category == "stock" else ("ShipmentAccepted", fulfillment_id)
+    if ("HandedOver", fulfillment_id) not in positions and unplanned not in positions:
         yield f"before {fulfillment_id} was handed over"
+
+
+def _requires_assignment(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    """Check that the order has assigned the units which a parcel accepts or gets back."""
+    kept = model.parcel_of(event).units if event.type == "UnitsRestored" else []
+    if by_line(model.assigned.get(event.subject, {}).get("units", [])) != by_line([*kept, *event.data["units"]]):
+        yield "is not in the plan"
 
 
 def _requires_completion(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
@@ -131,5 +149,8 @@ _RULES: dict[str, Callable[[Event, OrderModel, Positions], Iterator[str]]] = {
     "CaptureStarted": _requires_handover,
     "Captured": _requires_handover,
     "StockShipped": _requires_handover,
+    "ShipmentAccepted": _requires_assignment,
+    "UnitsRestored": _requires_assignment,
     "OrderClosed": _requires_completion,
+    "OutcomeCorrected": _requires_completion,
 }

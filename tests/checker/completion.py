@@ -16,7 +16,21 @@ ALLOWED_AFTER_CLOSE = {
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved"),
+    *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn"),
 }
+_DELIVERY = {"Delivered", "Undelivered"}
+_LABEL_REFUND = {"LabelRefundStarted", "LabelRefunded", "LabelRefundFailed", "CallNotDone"}
+ALLOWED_AFTER_REPORT = {
+    "SentAnyway": {"StockAllocated", "StockShipped", "AssignmentExtended", *_DELIVERY},
+    "TrackingCorrected": _LABEL_REFUND,
+    "DeliveryWithdrawn": {"OutcomeCorrected", *_DELIVERY},
+    "AssignmentExtended": {
+        *("FulfillmentCreated", "ShipmentAccepted", "OutcomeCorrected", "ParcelSettled", "PaymentTokenChanged"),
+        *("AuthorizationExpiring", "AuthorizationStarted", "Authorized", "AuthorizationDeclined"),
+        *("CaptureStarted", "Captured", "CaptureFailed", "VoidStarted", "Voided", "VoidFailed", *_LABEL_REFUND),
+    },
+}
+"""The events that a closed order may have only as a consequence of an earlier report or decision."""
 SIDE_EFFECT_TABLES = (
     "authorizations",
     "captures",
@@ -39,13 +53,22 @@ def every_order_ends_once(evidence: Evidence) -> Findings:
         types = [event.type for event in events if event.category != "returns" and event.position not in lost_refunds]
         if types.count("OrderClosed") > 1:
             yield order_id, f"was closed {types.count('OrderClosed')} times"
-        if "OrderClosed" in types:
-            late = [name for name in types[types.index("OrderClosed") :] if name not in ALLOWED_AFTER_CLOSE]
-            if late:
-                yield order_id, f"has events after it was closed: {', '.join(late)}"
+        if "OrderClosed" in types and (late := _unexplained_after_close(types)):
+            yield order_id, f"has events after it was closed: {', '.join(late)}"
     for order_id, waiting_for in open_orders(evidence).items():
         if not waiting_for:
             yield order_id, "is open but has no job and no hold"
+
+
+def _unexplained_after_close(types: list[str]) -> list[str]:
+    closed = types.index("OrderClosed")
+    allowed = ALLOWED_AFTER_CLOSE | (ALLOWED_AFTER_REPORT["SentAnyway"] if "SentAnyway" in types[:closed] else set())
+    late = []
+    for name in types[closed:]:
+        if name not in allowed:
+            late.append(name)
+        allowed |= ALLOWED_AFTER_REPORT.get(name, set())
+    return late
 
 
 def open_orders(evidence: Evidence) -> dict[str, str]:
@@ -71,8 +94,10 @@ def no_leftover_jobs(evidence: Evidence) -> Findings:
     """K18: closed orders have only refunds, their emails, label checks and dead letters; due jobs get a wake-up."""
     dead_letters = {_run_name(row) for row in evidence.rows("dead_letters") if row["kind"] == "run"}
     closed = {event.subject for event in evidence.of_type("OrderClosed")}
+    accepted = {event.subject for event in evidence.of_type("ShipmentAccepted")}
     for row in evidence.rows("step_runs"):
-        is_label_check = row["step"] == "deliver" and row["ordinal"] > 1
+        is_accepted = f"{row['order_id']}+{row['part']}" in accepted  # possibly after the order closed
+        is_label_check = row["step"] == "deliver" and (row["ordinal"] > 1 or is_accepted)
         if row["order_id"] in closed and row["state"] != "dead" and not (_is_refund_job(row) or is_label_check):
             yield _run_name(row), f"is {row['state']} although its order is closed"
         if row["state"] == "ready" and _is_due(row, evidence) and not _will_wake(row, evidence):

@@ -68,6 +68,7 @@ PARCEL_DETAILS = {
     "size_cm": "size?",
     "customs": [{"line": "count", "hs_code": "nonblank", "origin_country": "nonblank", "unit_value": "amount"}],
 }
+OUTCOME = {"outcome": {"delivered", "partially_delivered", "undelivered", "cancelled"}, "at": "timestamp"}
 OPERATIONS = {"authorize", "capture", "void", "refund"}
 
 SHAPES: dict[str, dict[str, Any]] = {
@@ -110,7 +111,16 @@ SHAPES: dict[str, dict[str, Any]] = {
     "PaymentTokenChanged": {"token": "nonblank", "by": "nonblank", "at": "timestamp"},
     "ShippingAddressChanged": {"person": ENCRYPTED, "country": "country", "by": "nonblank", "at": "timestamp"},
     "AssignmentReduced": {"fulfillment_id": "fulfillment", "units": [UNITS], "at": "timestamp"},
-    "OrderClosed": {"outcome": {"delivered", "partially_delivered", "undelivered", "cancelled"}, "at": "timestamp"},
+    "AssignmentExtended": {
+        "added": ASSIGNMENT,
+        "was_cancelled": "flag",
+        "stood_down": ["fulfillment"],
+        "reduced": [ASSIGNMENT],
+        "backorders": [BACKORDER],
+        "at": "timestamp",
+    },
+    "OrderClosed": OUTCOME,
+    "OutcomeCorrected": OUTCOME,
     "AuthorizationStarted": {**INTENT, "amount": MONEY},
     "Authorized": {**PAID, "reference": "text", "expires_at": "timestamp"},
     "AuthorizationExpiring": {"at": "timestamp"},
@@ -181,7 +191,24 @@ SHAPES: dict[str, dict[str, Any]] = {
     "LabelVoided": {"tracking": "nonblank", "at": "timestamp"},
     "ParcelDetailsSet": {**PARCEL_DETAILS, "by": "text", "at": "timestamp"},
     "TrackingNamed": {**SENT, "tracking": "nonblank"},
+    "TrackingCorrected": {**SENT, "tracking": "nonblank"},
     "SentAnyway": SENT,
+    "ShipmentAccepted": {
+        "units": [UNITS],
+        "source": "count",
+        "tracking": "text",
+        "carrier": "text",
+        "left_at": "timestamp",
+        "at": "timestamp",
+    },
+    "CheckRequested": {
+        "cause": {"shortage", "removal", "delay", "count", "deduction", "undeducted"},
+        "units": [UNITS],
+        "at": "timestamp",
+    },
+    "ContentsConfirmed": {"by": "nonblank", "at": "timestamp"},
+    "UnitsRestored": {"units": [UNITS], "at": "timestamp"},
+    "DeliveryWithdrawn": {"unbilled": "flag", "by": "nonblank", "at": "timestamp"},
     "UnitsSplitOff": {"units": [UNITS], "at": "timestamp"},
     "HandOverStarted": INTENT,
     "HandOverRefused": FAILURE,
@@ -333,6 +360,9 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "LabelPurchased": {**SHAPES["LabelPurchased"], "followed?": "flag"},
     "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
     "ParcelDetailsSet": {**SHAPES["ParcelDetailsSet"], "service?": "nonblank", "export_exemption?": "nonblank"},
+    "SentAnyway": {**SENT, "units": [UNITS]},
+    "AssignmentReduced": {**SHAPES["AssignmentReduced"], "delays_parcels?": "flag"},
+    "ReturnRequested": {**SHAPES["ReturnRequested"], "unbilled?": "flag"},
     "LinesCancelled": {**SHAPES["LinesCancelled"], "reduced?": [ASSIGNMENT], "backorders?": [BACKORDER]},
     "ShippingAddressChanged": {**SHAPES["ShippingAddressChanged"], "note?": "text or encrypted"},
     "HoldPlaced": {**HELD_2, "until": "timestamp?"},

@@ -4,11 +4,12 @@ from collections import Counter
 from collections.abc import Iterator
 
 from tests.checker.evidence import Event, Evidence, split_fulfillment
-from tests.checker.reference_model import OrderModel, StockModel, fold, fold_stock
+from tests.checker.reference_model import OrderModel, StockModel, by_line, fold, fold_stock
 from tests.checker.verdict import Findings
 
 
 def stock_is_conserved(evidence: Evidence) -> Findings:
+    restored = {(event.subject, event.meta["command_id"]) for event in evidence.of_type("UnitsRestored")}
     for stream, events in evidence.streams.items():
         if not stream.startswith("stock-"):
             continue
@@ -16,7 +17,7 @@ def stock_is_conserved(evidence: Evidence) -> Findings:
         for event in events:
             yield from (
                 (stream, f"{event.type} (version {event.version}) {problem}")
-                for problem in _precondition_violations(event, model)
+                for problem in _precondition_violations(event, model, restored)
             )
             model.apply(event)
             if not 0 <= model.allocated <= model.on_hand:
@@ -39,10 +40,46 @@ def short_picks_are_written_off(evidence: Evidence) -> Findings:
         yield stream, f"still has {quantity} units that were not on the shelf"
 
 
-def _precondition_violations(event: Event, model: StockModel) -> Iterator[str]:
+def departures_are_deducted_once(evidence: Evidence) -> Findings:
+    """Check that each unit that left, planned or not, is deducted once, or is listed because no stock was free."""
+    left, deducted = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
+    for event in evidence.of_type("StockShipped"):
+        deducted[event.stream, event.data["fulfillment_id"]] += event.data["quantity"]
+    for event, stream, quantity in _departures(evidence):
+        (deducted if event.type == "CheckRequested" else left)[stream, event.subject] += quantity
+        if event.type == "CheckRequested" and (free := _unallocated_after(evidence, stream, event)):
+            yield stream, f"had {free} unallocated units, but did not deduct those of {event.subject}"
+    for stream, parcel in sorted(left.keys() | deducted.keys()):
+        if left[stream, parcel] != deducted[stream, parcel]:
+            yield stream, f"deducts {deducted[stream, parcel]} for {parcel}, in which {left[stream, parcel]} left"
+
+
+def _departures(evidence: Evidence) -> Iterator[tuple[Event, str, int]]:
+    """Yield the events that record units as having left or as undeducted, with each stock stream and quantity."""
+    for order_id, events in evidence.orders.items():
+        model = OrderModel(order_id)
+        for event in events:
+            model.apply(event)
+            is_undeducted = event.type == "CheckRequested" and event.data["cause"] == "undeducted"
+            if is_undeducted or event.type in ("HandedOver", "SentAnyway"):
+                parcel = model.parcel_of(event)
+                units = parcel.units if event.type == "HandedOver" else event.data.get("units", [])
+                yield from ((event, stream, quantity) for stream, quantity in parcel.by_stream(units).items())
+
+
+def _unallocated_after(evidence: Evidence, stream: str, cause: Event) -> int:
+    """Return the unallocated stock after the command that recorded `cause`."""
+    events, command_id = evidence.streams.get(stream, []), cause.meta["command_id"]
+    stock = fold_stock(e for e in events if e.position < cause.position or e.meta["command_id"] == command_id)
+    return stock.on_hand - stock.allocated
+
+
+def _precondition_violations(event: Event, model: StockModel, restored: set[tuple[str, str]]) -> Iterator[str]:
+    """`restored` has the fulfillment ID and command ID of each `UnitsRestored`, which adds to an allocation."""
     fulfillment_id, quantity = event.data.get("fulfillment_id", ""), event.data.get("quantity", 0)
+    is_restored = (fulfillment_id, event.meta.get("command_id")) in restored
     match event.type:
-        case "StockAllocated" if model.allocations[fulfillment_id]:
+        case "StockAllocated" if model.allocations[fulfillment_id] and not is_restored:
             yield f"allocates to {fulfillment_id} a second time"
         case "StockShipped" if model.allocations[fulfillment_id] != quantity:
             yield f"ships {quantity} of the {model.allocations[fulfillment_id]} units allocated to {fulfillment_id}"
@@ -84,17 +121,34 @@ def no_order_is_overshipped(evidence: Evidence) -> Findings:
     for order_id, events in evidence.orders.items():
         model = OrderModel(order_id)
         for event in events:
+            if excess := _units_without_origin(event, model):
+                yield order_id, f"{event.type} at {event.position} has {dict(excess)} too many"
             model.apply(event)
-            if event.type in ("FulfillmentPlanned", "LinesCancelled"):
+            if event.type in ("FulfillmentPlanned", "LinesCancelled", "AssignmentExtended"):
                 yield from ((order_id, f"{problem} after {event.position}") for problem in _overbooked(model))
         for line, quantity in (model.shipped() - model.ordered).items():
             yield order_id, f"got {quantity} more of line {line} than was ordered"
 
 
+def _units_without_origin(event: Event, model: OrderModel) -> Counter[int]:
+    """Return the units that an event adds to a parcel, although they were never removed, surplus or cancelled."""
+    match event.type:
+        case "SentAnyway" | "UnitsRestored":
+            return by_line(event.data.get("units", [])) - model.parcel_of(event).removed
+        case "ShipmentAccepted":
+            source = model.parcels.get(event.data["source"])
+            return by_line(event.data["units"]) - (source.surplus if source else Counter())
+        case "AssignmentExtended" if event.data["was_cancelled"]:
+            return by_line(event.data["added"]["units"]) - model.cancelled
+        case _:
+            return Counter()
+
+
 def tracking_numbers_are_unique(evidence: Evidence) -> Findings:
-    """Check that each tracking number and scan ID identifies one parcel."""
+    """Check that each tracking number and scan ID identifies one parcel. Accepted surplus shares its source's."""
     models = [fold(order_id, events) for order_id, events in evidence.orders.items()]
-    tracking = Counter(parcel.tracking for model in models for parcel in model.parcels.values() if parcel.tracking)
+    parcels = [p for model in models for p in model.parcels.values() if p.source in (None, p.number)]
+    tracking = Counter(parcel.tracking for parcel in parcels if parcel.tracking)
     shipments = {p.fulfillment_id for model in models for p in model.parcels.values() if p.kind == "shipment"}
     scans = Counter(event.data["scan_id"] for event in evidence.of_type("HandedOver") if event.subject in shipments)
     for number, count in (*tracking.items(), *scans.items()):

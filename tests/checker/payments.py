@@ -58,6 +58,8 @@ def _parcels_unpaid(model: OrderModel, at_gateway: dict[tuple[str, str], list[Ro
     if model.outcome is None:
         return
     for parcel in model.shipped_parcels():
+        if parcel in model.unpaid_surplus() and (model.declined or parcel.money == "unpaid"):
+            continue  # the gateway refused the charge for cancelled goods, which does not reopen the order
         collected = at_gateway.get((model.order_id, parcel.fulfillment_id)) or parcel.settled is not None
         if not collected and model.captured.get(parcel.fulfillment_id) != 0:
             yield parcel.fulfillment_id, "was handed over and never captured at the gateway"
@@ -74,6 +76,8 @@ def _check_amounts(evidence: Evidence) -> Findings:
         for event in events:
             model.apply(event)
             credit += event.data["amount"]["amount"] if event.position in lost else 0
+            if event.type == "ParcelSettled":
+                paid.append(event.data["fulfillment_id"])
             if event.type != "Captured":
                 continue
             before = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]

@@ -18,7 +18,10 @@ class Parcel:
         kind: shipment, pickup or digital.
         state: planned, labelled, picking, handed_over, delivered, lost, returned, stood_down or sent_anyway.
         money: The payment status if the gateway did not capture the amount.
-        sent_anyway: The parcel was shipped although it was cancelled.
+        sent_anyway: The parcel was shipped although it was cancelled, and was not accepted as a shipment.
+        removed: The units that were cancelled or taken out of the parcel, by line.
+        surplus: The units that left unplanned and were not accepted as a shipment, by line.
+        source: The parcel in which these units left, if they were accepted as a shipment afterwards.
     """
 
     fulfillment_id: str
@@ -34,15 +37,18 @@ class Parcel:
     due: str | None = None
     ready_for_pickup: bool = False
     sent_anyway: bool = False
+    removed: Counter[int] = field(default_factory=Counter)
+    surplus: Counter[int] = field(default_factory=Counter)
+    source: int | None = None
 
     @property
     def quantity(self) -> int:
         return sum(item["quantity"] for item in self.units)
 
-    def by_stream(self) -> Counter[str]:
-        """Count the parcel's units by stock stream. Digital units use no stock."""
+    def by_stream(self, units: list[Row] | None = None) -> Counter[str]:
+        """Count `units`, or else the parcel's units, by stock stream. Digital units use no stock."""
         streams = Counter[str]()
-        for item in () if self.kind == "digital" else self.units:
+        for item in () if self.kind == "digital" else self.units if units is None else units:
             streams[f"stock-{self.warehouse}+{item['sku']}"] += item["quantity"]
         return streams
 
@@ -63,7 +69,8 @@ class OrderModel:
     """The state of an order after the events applied so far.
 
     `refunds` is keyed by refund number and fulfillment ID. `refunding` is the idempotency key of the refund in
-    progress.
+    progress. `ships_complete` means that the parcels must wait for missing units. `declined` is the result of the
+    latest authorization, and `unbilled_returns` counts the units of all returns that were requested for surplus.
     """
 
     order_id: str
@@ -89,6 +96,9 @@ class OrderModel:
     refunded_externally: int = 0
     address_changed: bool = False
     unknown: bool = False
+    declined: bool = False
+    ships_complete: bool = False
+    unbilled_returns: Counter[int] = field(default_factory=Counter)
     failed_steps: list[str] = field(default_factory=list)
 
     @property
@@ -120,6 +130,25 @@ class OrderModel:
         for item in (units for parcel in self.shipped_parcels() for units in parcel.units):
             shipped[item["line"]] += item["quantity"]
         return shipped
+
+    def is_incomplete(self) -> bool:
+        """Return whether a `ship-complete` order has lost units that no parcel contains yet."""
+        assigned = by_line(item for assignment in self.assigned.values() for item in assignment["units"])
+        return self.ships_complete and bool(self.ordered - self.cancelled - assigned)
+
+    def owed_surplus(self) -> Counter[int]:
+        """Return the units that the order still has to ship, although they have left unplanned and will stay away."""
+        kept = [parcel.surplus for parcel in self.parcels.values() if parcel.state not in ("lost", "returned")]
+        return (sum(kept, Counter[int]()) - self.unbilled_returns) & (self.ordered - self.cancelled - self.shipped())
+
+    def unpaid_surplus(self) -> list[Parcel]:
+        """Return the parcels that were accepted as a shipment, and are neither captured nor settled."""
+        accepted = [parcel for parcel in self.parcels.values() if parcel.source and parcel.settled is None]
+        return [parcel for parcel in accepted if parcel.fulfillment_id not in self.captured]
+
+    def parcel_of(self, event: Event) -> Parcel:
+        """Return the parcel to whose stream the event belongs."""
+        return self.parcels[split_fulfillment(event.subject)[1]]
 
     def required_allocations(self) -> Counter[tuple[str, str]]:
         """Return the quantities that must be allocated to unshipped parcels, by stock stream and fulfillment ID."""
@@ -154,6 +183,11 @@ class OrderModel:
             self.last = event
 
 
+def by_line(units: Iterable[Row]) -> Counter[int]:
+    """Count units by order line."""
+    return sum((Counter({item["line"]: item["quantity"]}) for item in units), Counter[int]())
+
+
 def _placed(model: OrderModel, event: Event) -> None:
     model.placed, model.placed_position = event.data, event.position
 
@@ -186,14 +220,30 @@ def _not_cancelling(model: OrderModel, event: Event) -> None:
 
 
 def _cancelled(model: OrderModel, event: Event) -> None:
-    waiting = event.data.get("backorders", [])
     model.cancelling, model.cancel_reason = False, event.data["reason"]
-    model.backorders = [item for item in waiting if item["units"]["quantity"]]
+    model.cancelled += by_line(event.data["units"])
+    _end_plans(model, event)
+
+
+def _extended(model: OrderModel, event: Event) -> None:
+    _end_plans(model, event)
+    added = event.data["added"]
+    before = model.assigned.get(added["fulfillment_id"], {}).get("units", [])
+    model.assigned[added["fulfillment_id"]] = {**added, "units": _add_units(before, added["units"])}
+    if event.data["was_cancelled"]:
+        model.cancelled -= by_line(added["units"])
+
+
+def _end_plans(model: OrderModel, event: Event) -> None:
+    model.backorders = [item for item in event.data.get("backorders", []) if item["units"]["quantity"]]
     model.assigned.update({item["fulfillment_id"]: item for item in event.data.get("reduced", [])})
-    for item in event.data["units"]:
-        model.cancelled[item["line"]] += item["quantity"]
     for fulfillment_id in event.data["stood_down"]:
         model.assigned.pop(fulfillment_id, None)
+
+
+def _add_units(units: list[Row], added: list[Row]) -> list[Row]:
+    items, total = {item["line"]: item for item in (*units, *added)}, by_line((*units, *added))
+    return [{**item, "quantity": total[line]} for line, item in items.items()]
 
 
 def _subtract_units(units: list[Row], removed: list[Row]) -> list[Row]:
@@ -206,6 +256,7 @@ def _reduced(model: OrderModel, event: Event) -> None:
     fulfillment_id = event.data["fulfillment_id"]
     assignment = model.assigned[fulfillment_id]
     model.assigned[fulfillment_id] = {**assignment, "units": _subtract_units(assignment["units"], event.data["units"])}
+    model.ships_complete = event.schema > 1 and model.placed["policy"] == "ship-complete"
 
 
 def _address_changed(model: OrderModel, event: Event) -> None:
@@ -216,6 +267,56 @@ def _address_changed(model: OrderModel, event: Event) -> None:
 def _units_removed(model: OrderModel, event: Event) -> None:
     parcel = model.parcels[split_fulfillment(event.subject)[1]]
     parcel.units = _subtract_units(parcel.units, event.data["units"])
+    parcel.removed += by_line(event.data["units"])
+
+
+def _units_restored(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.units = _add_units(parcel.units, event.data["units"])
+    parcel.removed -= by_line(event.data["units"])
+
+
+def _stood_down(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.state = "stood_down"
+    parcel.removed += by_line(parcel.units)
+
+
+def _sent_anyway(model: OrderModel, event: Event) -> None:
+    """Record the surplus. Schema 1 names no units, and its tracking number is unreliable."""
+    parcel, units = model.parcel_of(event), event.data.get("units", [])
+    parcel.surplus += by_line(units)
+    parcel.removed -= by_line(units)
+    if parcel.state == "sent_anyway":
+        parcel.units = _add_units(parcel.units, units)
+    elif parcel.state == "stood_down":
+        parcel.state, parcel.sent_anyway = "sent_anyway", True
+        if units:
+            parcel.units = units
+            _tracking_set(model, event)
+
+
+def _accepted(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.units, parcel.source, parcel.sent_anyway = event.data["units"], event.data["source"], False
+    parcel.state = "delivered" if parcel.state == "delivered" else "handed_over"
+    model.parcels.get(event.data["source"], parcel).surplus -= by_line(parcel.units)
+    _tracking_set(model, event)
+
+
+def _tracking_set(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.tracking, parcel.carrier = event.data["tracking"], event.data["carrier"]
+
+
+def _delivery_withdrawn(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.state = "sent_anyway" if parcel.sent_anyway else "handed_over"
+
+
+def _return_requested(model: OrderModel, event: Event) -> None:
+    if event.data.get("unbilled"):
+        model.unbilled_returns += by_line(event.data["units"])
 
 
 def _undelivered(model: OrderModel, event: Event) -> None:
@@ -230,7 +331,12 @@ def _authorized(model: OrderModel, event: Event) -> None:
     before = model.authorized or 0
     model.voided = before - sum(model.captured.values())  # the previous authorization has lapsed
     model.authorized, model.unknown = before + event.data["amount"]["amount"], False
-    model.void_failed = False
+    model.void_failed = model.declined = False
+
+
+def _declined(model: OrderModel, event: Event) -> None:
+    _outcome_known(model, event)
+    model.declined = True
 
 
 def _captured(model: OrderModel, event: Event) -> None:
@@ -307,18 +413,13 @@ def _created(model: OrderModel, event: Event) -> None:
 
 
 def _set_parcel_state(state: str) -> Callable[[OrderModel, Event], None]:
-    """Return a handler that sets the parcel's state.
-
-    The tracking number of a parcel shipped after its cancellation is unreliable and is ignored.
-    """
+    """Return a handler that sets the parcel's state, and its tracking number if the event has one."""
 
     def change(model: OrderModel, event: Event) -> None:
         parcel = model.parcels[split_fulfillment(event.subject)[1]]
-        parcel.state = state or parcel.state
-        parcel.sent_anyway = parcel.sent_anyway or state == "sent_anyway"
-        if not parcel.sent_anyway:
-            parcel.tracking = event.data.get("tracking", parcel.tracking)
-            parcel.carrier = event.data.get("carrier", parcel.carrier)
+        parcel.state = state
+        if "tracking" in event.data:
+            _tracking_set(model, event)
 
     return change
 
@@ -349,9 +450,11 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "LinesCancelled": _cancelled,
     "AssignmentReduced": _reduced,
     "ShippingAddressChanged": _address_changed,
+    "AssignmentExtended": _extended,
     "OrderClosed": _closed,
+    "OutcomeCorrected": _closed,
     "Authorized": _authorized,
-    "AuthorizationDeclined": _outcome_known,
+    "AuthorizationDeclined": _declined,
     "Captured": _captured,
     "CapturedExternally": _captured_externally,
     "RefundedExternally": _refunded_externally,
@@ -374,15 +477,20 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "ReadyForPickup": _deadline_set,
     "PickAccepted": _set_parcel_state("picking"),
     "PickWithdrawn": _set_parcel_state("labelled"),
-    "TrackingNamed": _set_parcel_state(""),
-    "SentAnyway": _set_parcel_state("sent_anyway"),
+    "TrackingNamed": _tracking_set,
+    "TrackingCorrected": _tracking_set,
+    "SentAnyway": _sent_anyway,
+    "ShipmentAccepted": _accepted,
+    "DeliveryWithdrawn": _delivery_withdrawn,
+    "UnitsRestored": _units_restored,
     "HandedOver": _set_parcel_state("handed_over"),
     "Delivered": _set_parcel_state("delivered"),
     "Undelivered": _undelivered,
     "UnitsTakenOut": _units_removed,
     "ShortPicked": _units_removed,
     "UnitsSplitOff": _units_removed,
-    "StoodDown": _set_parcel_state("stood_down"),
+    "StoodDown": _stood_down,
+    "ReturnRequested": _return_requested,
     "StepFailed": _failed,
     "StepRetried": _retried,
 }

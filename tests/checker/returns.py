@@ -1,6 +1,7 @@
 """Returns invariant (K42). Each finding starts with the name of the property that it violates.
 
 - returned: no unit is returned or claimed more often than it shipped, and no digital unit at all.
+- unbilled: goods that left unplanned are not both charged and taken back, and their return compensates nothing.
 - compensated: no unit gets more than one refund or replacement, across an order and all its replacements.
 - replacement: each exchange or reshipment has one linked order with the same quantities, and costs nothing.
 - amount: each refund is the price less its deductions, and is approved on the order that was paid.
@@ -8,10 +9,9 @@
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
 
-from tests.checker.evidence import Event, Evidence, Row
-from tests.checker.reference_model import OrderModel, fold
+from tests.checker.evidence import Event, Evidence
+from tests.checker.reference_model import OrderModel, by_line, fold
 from tests.checker.verdict import Findings
 
 
@@ -27,38 +27,42 @@ def returns_are_exact(evidence: Evidence) -> Findings:
     yield from _restocking(evidence)
 
 
-def _count(units: Iterable[Row]) -> Counter[int]:
-    return sum((Counter({item["line"]: item["quantity"]}) for item in units), Counter[int]())
-
-
 def _quantities(order_id: str, events: list[Event]) -> Findings:  # noqa: C901, PLR0912 - one case per event
     model, cancelled = OrderModel(order_id), Counter[int]()
     reserved, received = defaultdict[int, Counter[int]](Counter), defaultdict[int, Counter[int]](Counter)
     claims: dict[int, Counter[int]] = {}
+    unbilled = {e.data["number"] for e in events if e.type == "ReturnRequested" and e.data.get("unbilled")}
     for event in events:
         model.apply(event)
         data, number = event.data, event.data.get("number", 0)
         match event.type:
             case "ClaimOpened" if data["parcel"] is None:
-                claims[number] = _count(data["units"])
+                claims[number] = by_line(data["units"])
                 cancelled += claims[number]
             case "ClaimOpened":
-                reserved[number] = claims[number] = _count(data["units"])
+                reserved[number] = claims[number] = by_line(data["units"])
             case "ReturnRequested":
-                reserved[number] = _count(data["units"])
+                reserved[number] = by_line(data["units"])
             case "ReturnRejected" | "ReturnCancelled":
                 reserved[number] = Counter()
             case "ReturnReceived":
-                received[number] = received[number] + _count(data["restocked"] + data["written_off"])
+                received[number] = received[number] + by_line(data["restocked"] + data["written_off"])
             case "ReturnSettled":
-                if _count(data["units"] + data["already_refunded"]) != claims.get(number, received[number]):
+                if by_line(data["units"] + data["already_refunded"]) != claims.get(number, received[number]):
                     yield order_id, f"compensated: return {number} settles other units than were received or claimed"
                 reserved[number] = reserved[number] if number in claims else received[number]
+                if number in unbilled and data["resolution"] != "none":
+                    yield order_id, f"unbilled: return {number} compensates goods that were not paid for"
+            case "ShipmentAccepted":
+                pass
             case _:
                 continue
         if digital := reserved[number].keys() & model.digital_lines:
             yield order_id, f"returned: line {min(digital)} is digital"
-        too_many = sum(reserved.values(), Counter[int]()) - model.shipped()
+        taken_back = sum((reserved[key] for key in unbilled), Counter[int]())
+        if excess := taken_back - sum((parcel.surplus for parcel in model.parcels.values()), Counter[int]()):
+            yield order_id, f"unbilled: {dict(excess)} too many at {event.position}"
+        too_many = sum(reserved.values(), Counter[int]()) - taken_back - model.shipped()
         if excess := too_many + (received[number] - reserved[number]) + (cancelled - model.cancelled):
             yield order_id, f"returned: {dict(excess)} too many at {event.position}"
 
@@ -72,10 +76,10 @@ def _compensation(evidence: Evidence, order_id: str, replacements: list[str]) ->
             or (event.type == "OutsideRefundApproved" and event.data["refund"] not in kept)
             or (event.type == "ReturnCredited" and not event.data["amount"]["amount"])
         ):
-            compensated += _count(event.data.get("units", []))
+            compensated += by_line(event.data.get("units", []))
     for other in replacements:
         settlements = [e.data for e in evidence.orders[other] if e.type == "ReturnSettled"]
-        given_up = _count(item for data in settlements if data["resolution"] != "none" for item in data["units"])
+        given_up = by_line(item for data in settlements if data["resolution"] != "none" for item in data["units"])
         compensated += fold(other, evidence.orders[other]).ordered - given_up
     if excess := compensated - model.shipped():
         yield order_id, f"compensated: {dict(excess)} more than shipped"
@@ -89,7 +93,7 @@ def _replacements(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
             expected = (event.subject, event.data["number"], paid_by.get(event.subject, event.subject))
             if (link.get("order_id"), link.get("number"), link.get("paid_order_id")) != expected:
                 yield order_id, f"replacement: is not linked to {expected}"
-            elif model.ordered != _count(event.data["units"]):
+            elif model.ordered != by_line(event.data["units"]):
                 yield order_id, "replacement: has other quantities than its return"
             elif model.placed["total"]["amount"] or model.authorized:
                 yield order_id, "replacement: is charged"
@@ -113,7 +117,7 @@ def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
         if credit is None or credit.subject != paid:
             yield event.subject, f"amount: return {event.data['number']} has no credit on {paid}"
             continue
-        placed, units = evidence.orders[paid][0].data, _count(event.data["units"])
+        placed, units = evidence.orders[paid][0].data, by_line(event.data["units"])
         price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in placed["lines"])
         due = (
             price

@@ -37,6 +37,11 @@ _ORDER = """
     closed       RiskAssessed           closed
     closed       HoldReleased           closed
     closed       CancellationRefused    closed
+    open         AssignmentExtended     open
+    cancelling   AssignmentExtended     cancelling
+    closed       AssignmentExtended     closed
+    closed       PaymentTokenChanged    closed
+    closed       OutcomeCorrected       closed
 """
 _PAYMENT = """
     new          AuthorizationStarted   authorizing
@@ -63,6 +68,8 @@ _PAYMENT = """
     voiding      OutcomeUnknown         voiding?
     authorized   AuthorizationExpiring  authorized
     unvoidable   AuthorizationExpiring  unvoidable
+    voided       AuthorizationExpiring  voided
+    declined     AuthorizationExpiring  declined
     authorized   VoidedExternally       voided
     unvoidable   VoidedExternally       voided
     authorized   ParcelSettled          authorized
@@ -149,6 +156,11 @@ _FULFILLMENT = """
     refunding    LabelRefunded          down
     refunding    LabelRefundFailed      down
     refunding    CallNotDone            owed
+    created      UnitsRestored          created
+    labelled     UnitsRestored          labelled
+    created      ShipmentAccepted       gone
+    down         ShipmentAccepted       gone
+    owed         ShipmentAccepted       gone
 """
 _PICKUP = """
     new          FulfillmentCreated     created
@@ -167,6 +179,9 @@ _PICKUP = """
     down         SentAnyway             down
     down         Delivered              down
     down         Undelivered            down
+    created      UnitsRestored          created
+    created      ShipmentAccepted       collected
+    down         ShipmentAccepted       collected
 """
 _AT_THE_STORE = """
     {state}      UnitsTakenOut          {state}
@@ -260,20 +275,35 @@ def _with_unused_labels(table: Table) -> Table:
     return table | {("gone, label back", end): f"{end.lower()}, label back" for end in ("Delivered", "Undelivered")}
 
 
+def _with_late_reports(table: Table) -> Table:
+    """Add the checks, and the reports that amend a parcel which has left. `_fulfillment_rules` restricts them."""
+    for state in set(table.values()):
+        table |= {(state, "CheckRequested"): state}
+        stage, comma, label = state.partition(",")
+        if stage in {"gone", "collected", "delivered", "undelivered", "down", "owed", "refunding"}:
+            table |= {(state, event): state for event in ("SentAnyway", "ContentsConfirmed", "TrackingCorrected")}
+            before = f"gone{comma}{label}" if stage in {"collected", "delivered", "undelivered"} else state
+            table |= {(state, "DeliveryWithdrawn"): before}
+    return table
+
+
 _TABLES = {
     "order": _table(_ORDER),
     "payment": _with_refunds(_table(_PAYMENT)),
-    "fulfillment": _with_unused_labels(_table(_FULFILLMENT)),
+    "fulfillment": _with_late_reports(_with_unused_labels(_table(_FULFILLMENT))),
 }
 _PARCEL_TABLES = {
     "shipment": _TABLES["fulfillment"],
-    "pickup": _table(_PICKUP + "".join(_AT_THE_STORE.format(state=state) for state in ("created", "picking", "ready"))),
+    "pickup": _with_late_reports(
+        _table(_PICKUP + "".join(_AT_THE_STORE.format(state=state) for state in ("created", "picking", "ready")))
+    ),
     "digital": _table(_DIGITAL),
 }
 _STOCK = {
     *("StockReceived", "StockAllocated", "StockBackordered", "BackorderWithdrawn", "AllocationReleased"),
     *("StockShipped", "StockAdjusted"),
 }
+_DELIVERY_RESULTS = (["Delivered"], ["Undelivered"])
 FIRST_EVENTS = {category: [event for state, event in table if state == "new"] for category, table in _TABLES.items()}
 
 
@@ -377,10 +407,23 @@ def _payment_rules(events: Sequence[Event]) -> Iterator[str]:
 
 def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
     types = [event.type for event in events]
-    if types.count("SentAnyway") > 1:
-        yield "was sent anyway twice"
-    if {"Delivered", "Undelivered"} & {*types} and not {"HandedOver", "SentAnyway"} & {*types}:
-        yield "has a delivery result but was never shipped"
+    for index, event in enumerate(events):
+        earlier = types[:index]
+        has_left = bool({"HandedOver", "SentAnyway", "ShipmentAccepted"} & {*earlier})
+        results = earlier.count("Delivered") + earlier.count("Undelivered") - earlier.count("DeliveryWithdrawn")
+        match event.type:
+            case "SentAnyway" if has_left and not event.data.get("units"):
+                yield "was sent anyway twice"
+            case "Delivered" | "Undelivered" if not has_left:
+                yield "has a delivery result but was never shipped"
+            case "Delivered" | "Undelivered" if results:
+                yield "has two delivery results"
+            case "DeliveryWithdrawn" if not results or types[index + 1 : index + 2] not in _DELIVERY_RESULTS:
+                yield "DeliveryWithdrawn does not replace one delivery result with another"
+            case "ContentsConfirmed" | "TrackingCorrected" if not has_left:
+                yield f"{event.type} before the parcel left"
+            case _:
+                pass
 
 
 def _return_rules(events: Sequence[Event]) -> Iterator[str]:

@@ -23,8 +23,14 @@ def parcels_ship_once(evidence: Evidence) -> Findings:
 def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
     if event.type == "PickStarted" and (model.holds or model.cancelling or model.outcome):
         yield "while the order is held, cancelled or closed"
+    if event.type in ("PickStarted", "HandOverStarted") and model.is_incomplete():
+        yield "while the ship-complete order is missing units"
+    if event.type in ("PickStarted", "HandOverStarted") and model.owed_surplus():
+        yield "while units that the order has yet to ship have already left"
     if event.type == "StandDownStarted" and not (model.holds or model.cancelling or model.address_changed):
-        yield "without a hold, cancellation or address change"
+        has_surplus = any(parcel.surplus for parcel in model.parcels.values())
+        if not (has_surplus or model.is_incomplete()):
+            yield "without a hold, cancellation, address change, surplus or missing unit"
 
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:

@@ -138,7 +138,7 @@ def check_stock(log: Log, views: Mapping[str, OrderView]) -> None:
     waiting: Counter[tuple[str, str]] = Counter()
     for view in views.values():
         expected_allocations.update(_units_of(view, handed_over=False))
-        sent.update(_units_of(view, handed_over=True))
+        sent.update(_units_to_deduct(view))
         for backorder in view.order.backorders:
             stream = stock_stream(backorder.warehouse, backorder.units.sku)
             waiting[stream, view.order_id] += backorder.units.quantity
@@ -150,12 +150,25 @@ def check_stock(log: Log, views: Mapping[str, OrderView]) -> None:
         check_ledger(log[stream], stock)
         allocations.update({(stream, key): quantity for key, quantity in stock.allocations.items()})
         queued.update({(stream, key): quantity for key, quantity in stock.backorders.items()})
-        shipped.update(
-            {(stream, e.fulfillment_id): e.quantity for e in log[stream] if isinstance(e, stocks.StockShipped)}
-        )
+        for event in log[stream]:
+            if isinstance(event, stocks.StockShipped):
+                shipped[stream, event.fulfillment_id] += event.quantity
     assert allocations == expected_allocations
     assert shipped == sent
     assert queued == waiting
+
+
+def _units_to_deduct(view: OrderView) -> Counter[tuple[str, str]]:
+    """Count the units that left, planned or not, except those that a person was asked to write off."""
+    quantities = _units_of(view, handed_over=True)
+    for number, parcel in view.fulfillments.items():
+        undeducted = [units for check in parcel.checks if check.cause == "undeducted" for units in check.units]
+        accepted = parcel.accepted.units if parcel.accepted else ()  # counted in the parcel in which they left
+        for sign, part in ((1, parcel.sent), (-1, undeducted), (-1, accepted)):
+            for units in part:
+                key = stock_stream(parcel.created.warehouse, units.sku), fulfillment_id(view.order_id, number)
+                quantities[key] += sign * units.quantity
+    return quantities
 
 
 def _units_of(view: OrderView, *, handed_over: bool) -> Counter[tuple[str, str]]:

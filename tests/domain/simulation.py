@@ -330,11 +330,9 @@ class Pipeline:
         """Write off stock, removing allocations if necessary."""
         loss = stocks.Adjust(quantity=-quantity, reason="fire", by="eve", at=self.now)
         stock = self.stock(stream)
-        spared = {
-            parcel_id for parcel_id in stock.allocations if stock_losses.is_parcel_locked(*self._parcel(parcel_id))
-        }
+        progress = {parcel_id: stock_losses.progress_of(*self._parcel(parcel_id)) for parcel_id in stock.allocations}
         try:
-            removed = stock_losses.allocations_to_remove(stock, loss, spared)
+            removed = stock_losses.allocations_to_remove(stock, loss, progress)
         except CommandRefused:
             return
         context = self._context({stream})

@@ -117,9 +117,9 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M12", "a cancellation does not release its allocation", "cancelled", "K13 K14"),
         Edit(
-            "domain/process/steps/cancel_and_close.py",
-            "                changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))",
-            "                pass",
+            "domain/process/steps/allocation.py",
+            "parcel.created.warehouse, parcel_id, removed, context",
+            "parcel.created.warehouse, parcel_id, removed if kept[parcel_id] else (), context",
         ),
     ),
     _mutant(
@@ -249,7 +249,9 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M27", "a cancellation does not wait for the warehouse", "sent_by_a_warehouse", "K41"),
         Edit(
-            "domain/process/scheduling.py", "any(f.open or _must_cancel_pick(view, f) for f in", "any(f.open for f in"
+            "domain/process/scheduling.py",
+            "any(parcel.open or _must_cancel_pick(view, parcel) for",
+            "any(parcel.open for",
         ),
         Edit(
             "domain/process/scheduling.py",

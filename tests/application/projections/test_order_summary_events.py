@@ -14,7 +14,7 @@ IGNORED = {
     *("CaptureStarted", "VoidStarted", "VoidFailed", "Disputed", "DisputeDecided"),
     *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
-    *("LabelVoided", "ParcelDetailsSet"),
+    *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed"),
     *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
     *("CallNotDone", "OperationNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),
 }
