@@ -4,7 +4,7 @@ If such a function fails or returns an invalid result, the job goes to the dead-
 operator. If the worker ignored the failure, the shop could ship an order that the function was meant to stop.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from inspect import iscoroutinefunction, signature
@@ -18,10 +18,12 @@ from orderwright.application.user_code import import_object
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order
+from orderwright.domain.order.holds import NAME_FORMAT, RuleHold, is_valid_name
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 
 MAX_REASON_LENGTH = 200
+MAX_REASONS = 100
 _PARAMETERS = {"hold_rule": ("order",), "warehouse_rule": ("order", "warehouses")}
 
 
@@ -50,20 +52,29 @@ class RuleOrder:
 
 @dataclass(frozen=True, slots=True)
 class HoldRule:
-    """Returns the reason to hold an order, or None. Only processes that call the rule import it."""
+    """Returns every hold that the rule requests for an order, whatever holds the order has had. It changes nothing.
+
+    Only processes that call the rule import it. Raises `Poison` if the rule fails or its result is invalid.
+    """
 
     path: str
 
-    def __call__(self, order: Order) -> str | None:
-        reason = _call("hold_rule", self.path, order)
-        if reason is None:
-            return None
-        if isinstance(reason, str) and reason.strip() and reason.isprintable() and len(reason) <= MAX_REASON_LENGTH:
-            return reason.strip()
-        raise Poison(
-            f"hold_rule {self.path} returned {short_repr(reason)}; "
-            f"return None or one line of 1 to {MAX_REASON_LENGTH} characters"
-        )
+    def __call__(self, order: Order) -> list[RuleHold]:
+        result = _call("hold_rule", self.path, order)
+        if result is None:
+            return []
+        if isinstance(result, Mapping):
+            if not all(map(is_valid_name, result)):
+                raise Poison(f"hold_rule {self.path} returned {short_repr(result)}; a name must be {NAME_FORMAT}")
+            pairs = list(result.items())
+        else:
+            pairs = [("", reason) for reason in (result if isinstance(result, list | tuple) else [result])]
+        if len(pairs) > MAX_REASONS or not all(_is_reason(reason) for _, reason in pairs):
+            raise Poison(
+                f"hold_rule {self.path} returned {short_repr(result)}; return None, a reason (one line of 1 to "
+                f"{MAX_REASON_LENGTH} characters), or up to {MAX_REASONS} reasons in a list or in a dict by name"
+            )
+        return list(dict.fromkeys(RuleHold(name=name, reason=reason.strip()) for name, reason in pairs))
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +104,10 @@ def check_rule(setting: str, path: str) -> None:
         raise Misconfigured(f"{setting}: cannot call {path}({', '.join(parameters)}): {problem}") from error
     if iscoroutinefunction(function):
         raise Misconfigured(f"{setting}: {path} is an async function; use a regular function")
+
+
+def _is_reason(text: object) -> bool:
+    return isinstance(text, str) and bool(text.strip()) and text.isprintable() and len(text) <= MAX_REASON_LENGTH
 
 
 def _call(setting: str, path: str, order: Order, *arguments: object) -> object:

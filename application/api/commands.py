@@ -43,13 +43,14 @@ class NewCustomsEntry(CustomsEntry, frozen=True, forbid_unknown_fields=True):
 
 
 class CommandResponse(Struct, frozen=True, kw_only=True):
-    """The outcome of a command. `reason` may explain the status `too_late`."""
+    """The outcome of a command. `reason` may explain the status `too_late`. `notice` says what was not done."""
 
     status: Status
     effect: Effect
     events: tuple[str, ...]
     awaited: tuple[str, ...]
     reason: str | None
+    notice: str = ""
 
     def to_result(self) -> CommandResult:
         values = structs.asdict(self)
@@ -106,6 +107,7 @@ def _command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
             events=result.events,
             awaited=result.awaited,
             reason=result.refusal.reason if result.refusal else None,
+            notice=result.notice,
         )
 
     signature = inspect.signature(execute)

@@ -62,6 +62,20 @@ class Parcel:
     """True if the customer collects the parcel at `warehouse`. After collection, its status is `delivered`."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Hold:
+    """An active hold of an order."""
+
+    name: str
+    """The name with which to release the hold. For an unnamed hold, it is uppercase, such as `OTHER` or `OTHER-2`."""
+    reason: str
+    """A `HoldReason` value."""
+    rule_reason: str | None
+    """The text that the hold rule returned, if it placed the hold."""
+    placed_at: datetime
+    until: datetime | None
+
+
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class Customer:
     """The personal data of an order. Its `repr` shows no fields, which keeps them out of logs."""
@@ -93,6 +107,7 @@ class Order:
     outcome: str | None
     """`delivered`, `partially_delivered`, `undelivered` or `cancelled`. None while the order is open."""
     holds: tuple[str, ...]
+    """The distinct reasons of `hold_details`."""
     cancel_reason: str | None
     currency: str
     total: int
@@ -113,6 +128,9 @@ class Order:
     """For a replacement, the order that the shop submitted, even if this order replaces another replacement."""
     customer: Customer | None = None
     """None unless the caller asked for personal data and it has not been erased."""
+    hold_details: tuple[Hold, ...] = ()
+    """The active holds, oldest first."""
+    tags: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from orderwright.application.api.models import Customer, Order, OrderLine, Parcel
+from orderwright.application.api.models import Customer, Hold, Order, OrderLine, Parcel
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
@@ -39,7 +39,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         payment_status=summary.payment,
         fulfillment_status=summary.fulfillment,
         outcome=summary.outcome,
-        holds=tuple(summary.holds),
+        holds=tuple(dict.fromkeys(summary.holds)),
         cancel_reason=summary.cancel_reason,
         currency=summary.currency,
         total=summary.total,
@@ -55,6 +55,17 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         updated_at=summary.updated_at,
         position=summary.position,
         customer=_customer(person) if person else None,
+        hold_details=tuple(
+            Hold(
+                name=name,
+                reason=hold.reason.value,
+                rule_reason=hold.rule_reason or None,
+                placed_at=hold.at,
+                until=hold.until,
+            )
+            for name, hold in view.order.holds.items()
+        ),
+        tags=placed.tags,
     )
 
 

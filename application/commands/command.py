@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any, ClassVar, TypeVar
 
 from orderwright.application.commands.result import Effect, Status
-from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
@@ -41,6 +41,13 @@ class CommandContext(Context, frozen=True, kw_only=True):
     def encrypt(self, view: OrderView, note: str) -> Note:
         """Encrypt a note with the customer's key, because it may contain personal data."""
         return self.key_store.encrypt_note(require_placed(view).person.owner, note) if self.key_store else note
+
+    def decrypt(self, note: Note) -> str | None:
+        """Return the text of a stored note, or None if it was erased."""
+        if isinstance(note, str):
+            return None if note == ERASED else note
+        text = self.key_store.decrypt(note) if self.key_store else None
+        return None if text is None else text.decode()
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +110,10 @@ class OrderCommand(ABC):
     def effect(self, _change: Transition, /) -> Effect:
         """Describe the money and units that an applied command affects."""
         return Effect()
+
+    def notice(self, _after: OrderView, /) -> str:
+        """Return what the caller must know about the order after the command, even if nothing changed."""
+        return ""
 
     def matches(self, _earlier: Transition, _context: CommandContext, /) -> bool:
         """Return whether an earlier command with the same key asked for the same thing."""

@@ -133,7 +133,8 @@ class CommandHandler:
                     field="key",
                 )
             too_late = command.status(earlier) is Status.TOO_LATE
-            return CommandResult(status=Status.TOO_LATE if too_late else Status.DUPLICATE, awaited=_awaited(view))
+            status = Status.TOO_LATE if too_late else Status.DUPLICATE
+            return CommandResult(status=status, awaited=_awaited(view), notice=command.notice(view))
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
@@ -267,7 +268,13 @@ def _order_result(command: OrderCommand, change: Transition, replanned: Sequence
     if status is Status.APPLIED:
         other_orders = tuple(sorted(map(decode_id, replanned)))
         effect = replace(command.effect(change), stock=_stock_changes(change.events), other_orders=other_orders)
-    return CommandResult(status=status, effect=effect, events=_names(change.events), awaited=_awaited(change.after))
+    return CommandResult(
+        status=status,
+        effect=effect,
+        events=_names(change.events),
+        awaited=_awaited(change.after),
+        notice=command.notice(change.after),
+    )
 
 
 def _awaited(view: OrderView) -> tuple[str, ...]:

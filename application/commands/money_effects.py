@@ -65,7 +65,7 @@ def of_release(change: Transition) -> Effect:
     """Return how the remaining goods are paid, or nothing if neither the hold nor the order has a payment problem."""
     view, value = change.before, value_remaining(change.before).amount
     paid, disputed = funding(view, value), balance(view).disputed
-    released = view.order.holds.keys() - change.after.order.holds.keys()
+    released = {hold.reason for name, hold in view.order.holds.items() if name not in change.after.order.holds}
     if not (paid.unpaid or disputed or released & {HoldReason.AWAITING_PAYMENT, HoldReason.PAYMENT_REVIEW}):
         return Effect()
     return Effect(

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import msgspec
 
@@ -14,8 +14,10 @@ from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView, non_gateway_refunds
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
@@ -103,11 +105,14 @@ class CancelOrder(OrderCommand):
 class HoldOrder(OrderCommand):
     """Stop an order from shipping. If the hold is not released by `until`, the order is cancelled.
 
+    An order can have several holds. An unnamed hold with another reason or note is an additional hold.
+
     Args:
         order_id: The shop's order ID.
         reason: The reason for the hold.
         note: An explanation, stored in the order's history.
         until: An optional deadline, with a time zone.
+        name: A lowercase name without personal data, such as `legal`. Only a release with this name ends the hold.
     """
 
     operation = "hold"
@@ -116,30 +121,71 @@ class HoldOrder(OrderCommand):
     reason: HoldReason = HoldReason.OTHER
     note: str = ""
     until: datetime | None = None
+    name: str | None = None
 
     def validate(self) -> dict[str, object]:
         if self.until and self.until.utcoffset() is None:
             raise CommandRefused(f"{self.until} needs a time zone, such as +00:00 for UTC", field="until")
+        if self.name is not None and not is_valid_name(self.name):
+            raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
         return {"reason": one_of(HoldReason, self.reason), "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        note = context.encrypt(view, self.note)
-        return on_order(
-            view, orders.PlaceHold(reason=self.reason, note=note, by=context.actor, at=context.now, until=self.until)
+        holds = view.order.holds
+        same = next((hold for hold in holds.values() if self._describes(hold, context.decrypt(hold.note))), None)
+        if same is None and self.name in holds:
+            raise CommandRefused(
+                f"the order already has a hold named {self.name}, with another reason or note; use another name",
+                field="name",
+            )
+        if same and not self._has_deadline_of(same, context):
+            deadline = f"the deadline {format_time(same.until)}" if same.until else "no deadline"
+            raise CommandRefused(
+                f"the order already has this hold, with {deadline}; to change that, place a hold with a new name and "
+                f"then release the hold {same.name}",
+                field="until",
+            )
+        hold = orders.PlaceHold(
+            reason=self.reason,
+            note=context.encrypt(view, self.note),
+            by=context.actor,
+            at=context.now,
+            until=self.until,
+            name=same.name if same else self.name or generated_name(view.order, self.reason),
         )
+        return on_order(view, hold)
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return self.reason in earlier.after.order.holds
+    def notice(self, after: OrderView) -> str:
+        holds = after.order.holds
+        return f"the order has {len(holds)} holds: {', '.join(holds)}" if len(holds) > 1 else ""
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        hold = earlier.after.order.all_holds[-1]
+        note = context.decrypt(hold.note)
+        return self._describes(hold, self.note if note is None else note) and self._has_deadline_of(hold, context)
+
+    def _describes(self, hold: orders.Hold, note: str | None) -> bool:
+        name = hold.name if hold.is_named else None
+        return (name, hold.reason, note) == (self.name, self.reason, self.note)
+
+    def _has_deadline_of(self, hold: orders.Hold, context: CommandContext) -> bool:
+        """Also accept the same duration, because a caller that repeats a request may add it to the current time."""
+        if self.until is None or hold.until is None or self.until == hold.until:
+            return self.until == hold.until
+        return abs((self.until - context.now) - (hold.until - hold.at)) < timedelta(minutes=1)
 
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
-    """Release the hold that has the given `reason`. Omit `reason` to release all holds.
+    """Release the hold that has the given `name` or, without a name, the unnamed holds.
+
+    If several unnamed holds have the same reason, each needs its own release: first the caller's, then the oldest.
 
     Args:
         order_id: The shop's order ID.
-        reason: The hold to release. Defaults to all holds.
+        reason: The reason of the unnamed hold to release. Defaults to all reasons.
         note: An explanation, stored in the order's history.
+        name: The name of the hold to release.
     """
 
     operation = "release"
@@ -147,20 +193,34 @@ class ReleaseOrder(OrderCommand):
 
     reason: HoldReason | None = None
     note: str = ""
+    name: str | None = None
 
     def validate(self) -> dict[str, object]:
+        if self.name is not None and not is_valid_name(str(self.name).lower()):
+            raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
         return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        note = context.encrypt(view, self.note)
-        return on_order(view, orders.ReleaseHold(reason=self.reason, note=note, by=context.actor, at=context.now))
+        release = orders.ReleaseHold(
+            reason=None, note=context.encrypt(view, self.note), by=context.actor, at=context.now
+        )
+        holds = holds_to_release(view.order, self.reason, self.name or "", context.actor)
+        return on_order(view, *(msgspec.structs.replace(release, name=hold.name) for hold in holds))
 
     def effect(self, change: Transition) -> Effect:
         return money_effects.of_release(change)
 
+    def notice(self, after: OrderView) -> str:
+        holds = () if after.order.closed else after.order.holds
+        return f"the order is still on hold: {', '.join(holds)}" if holds else ""
+
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        released = {event.reason for event in earlier.find(orders.HoldReleased)}
-        return self.reason in released if self.reason else not earlier.after.order.holds
+        released = earlier.find(orders.HoldReleased)
+        try:
+            holds = holds_to_release(earlier.before.order, self.reason, self.name or "", released[0].by)
+        except CommandRefused:
+            return False
+        return {hold.name for hold in holds} == {event.name or event.reason for event in released}
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -133,6 +133,8 @@ class CommandResult:
     """The idempotency keys of the external calls that must finish before a pending cancellation can complete."""
     refusal: TooLate | None = field(default=None, compare=False)
     """Why the status is `too_late`, such as a closed order. None if the rejection was stored as an event."""
+    notice: str = field(default="", compare=False)
+    """Text for people about what the command did not do, such as the holds that remain after a release."""
 
     @property
     def applied(self) -> bool:

@@ -13,7 +13,7 @@ from msgspec.structs import fields, replace
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
+from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.streams import (
     is_stock_stream,
@@ -33,7 +33,8 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
     """An event with its log position and time. Order IDs and SKUs appear exactly as the shop submitted them.
 
     Encrypted data is not decrypted. All payment tokens, and any unencrypted personal data or notes, are
-    replaced by `[redacted]`. Idempotency keys are unchanged, so that they match external services' records.
+    replaced by `[redacted]`, except for the reasons that the hold rule returned. Idempotency keys are unchanged, so
+    that they match external services' records.
     """
 
     position: int
@@ -82,6 +83,8 @@ def from_recorded(recorded: RecordedEvent) -> Envelope[Any]:
 def public_event(event: E) -> E:
     """Return the public form of an event or of a struct in it. It is copied only if a field changes."""
     result: Any = event
+    if type(event) is HoldPlaced and result.rule_reason:  # a rule receives no personal data
+        return event
     if type(event) is OrderPlaced and not result.person.owner:  # format 1 had no pseudonyms or keyed hashes
         result = replace(result, customer=REDACTED, content_hash=REDACTED)
     for name, convert in _CONVERTERS[type(event)]:

@@ -9,6 +9,8 @@ from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
 
 REDACTED_PLACEHOLDER = "sealed"
 """Shown in place of personal data that the reader may not see."""
+ERASED = "erased"
+"""Shown or stored in place of the personal data of an erased customer."""
 
 
 class CustomerKey(Protocol):

@@ -149,12 +149,12 @@ def _risk_assessed(row: OrderSummary, event: orders.RiskAssessed) -> None:
 
 
 def _hold_placed(row: OrderSummary, event: orders.HoldPlaced) -> None:
-    if event.reason not in row.holds:
-        row.holds.append(str(event.reason))
+    row.holds.append(str(event.reason))  # one entry per hold, so a reason can repeat
 
 
 def _hold_released(row: OrderSummary, event: orders.HoldReleased) -> None:
-    row.holds = [reason for reason in row.holds if reason != event.reason]
+    if event.reason in row.holds:
+        row.holds.remove(event.reason)
 
 
 def _planned(row: OrderSummary, event: orders.FulfillmentPlanned) -> None:

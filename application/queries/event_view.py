@@ -8,7 +8,7 @@ from msgspec import to_builtins
 
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
+from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
 
 _ID_FIELDS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
@@ -35,8 +35,8 @@ REDACTED: Decryptor = _Redactor()
 
 
 def redacted(event: object) -> dict[str, Any]:
-    """Return an event's data without personal data. Notes are hidden too, because they may name a customer."""
-    hidden = {"note"}
+    """Return an event's data without personal data. Notes are hidden too, except for a hold rule's reason."""
+    hidden = set() if isinstance(event, HoldPlaced) and event.rule_reason else {"note"}
     if isinstance(event, OrderPlaced) and not event.person.owner:  # format 1 had no pseudonyms or keyed hashes
         hidden |= {"customer", "content_hash"}
     return {

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from orderwright.application.breakers.model import State
 from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
+from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
@@ -71,15 +71,15 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
 
 
 def describe_holds(view: OrderView) -> BlockingReason | None:
-    """Return the status of an order whose holds have a known cause or a deadline."""
+    """Return the status of an order whose holds have a name, a known cause or a deadline."""
     holds = view.order.holds
-    causes = {reason: cause for reason in holds if (cause := hold_cause(view, reason))}
+    causes = {name: cause for name in holds if (cause := hold_cause(view, name))}
     deadline = min((hold.until for hold in holds.values() if hold.until and view.has_unshipped_goods()), default=None)
-    if not (causes or deadline):
+    if not (causes or deadline or any(name != hold.reason for name, hold in holds.items())):
         return None
-    message = f"On hold ({', '.join(map(spaced, holds)).lower()})"
+    message = f"On hold ({', '.join(map(hold_label, holds.values()))})"
     message += f": {'; '.join(causes.values())}." if causes else "."
-    message += "".join(f" {hold_advice(view, reason)[0]}" for reason in causes)
+    message += "".join(dict.fromkeys(f" {hold_advice(view, name)[0]}" for name in causes))
     if deadline:
         message += " If the hold remains, unshipped units will be cancelled at"
     return BlockingReason("stuck", message, at=deadline)

@@ -29,22 +29,27 @@ class RecordRisk(Struct, frozen=True, kw_only=True):
 
 
 class PlaceHold(Struct, frozen=True, kw_only=True):
-    """Put the order on hold. If the hold is not released by `until`, the order is cancelled."""
+    """Put the order on hold. If the hold is not released by `until`, the order is cancelled.
+
+    The command has no effect if a hold with this `name` (by default, the reason) is active.
+    """
 
     reason: HoldReason
     note: Note
     by: str
     at: datetime
     until: datetime | None = None
+    name: str = ""
 
 
 class ReleaseHold(Struct, frozen=True, kw_only=True):
-    """Release the hold with this `reason`, or all holds if it is None."""
+    """Release the hold with this `name` (by default, the reason). Without either, release all unnamed holds."""
 
     reason: HoldReason | None
     note: Note
     by: str
     at: datetime
+    name: str = ""
 
 
 class PlanFulfillment(Struct, frozen=True, kw_only=True):

@@ -141,16 +141,35 @@ def _place_hold(command: PlaceHold, order: Order) -> Sequence[OrderEvent]:
         raise CommandRefused(f"the order is closed ({order.closed}), so this change is no longer possible")
     if order.is_ending():
         raise CommandRefused("the order is being cancelled, so it cannot be put on hold")
-    if command.reason in order.holds:
+    if (command.name or command.reason) in order.holds:
         return []
     if command.until is not None and command.until <= command.at:
         raise CommandRefused("the hold's expiry time must not be in the past", field="until")
-    return [HoldPlaced(reason=command.reason, note=command.note, by=command.by, at=command.at, until=command.until)]
+    return [
+        HoldPlaced(
+            reason=command.reason,
+            note=command.note,
+            by=command.by,
+            at=command.at,
+            until=command.until,
+            name=command.name,
+        )
+    ]
 
 
 def _release_hold(command: ReleaseHold, order: Order) -> Sequence[OrderEvent]:
-    reasons = [reason for reason in order.holds if command.reason in (None, reason)]
-    return [HoldReleased(reason=reason, note=command.note, by=command.by, at=command.at) for reason in reasons]
+    name = command.name or command.reason
+    return [
+        HoldReleased(
+            reason=hold.reason,
+            note=command.note,
+            by=command.by,
+            at=command.at,
+            name="" if hold.name == hold.reason else hold.name,
+        )
+        for hold in order.holds.values()
+        if (hold.name == name if name else not hold.is_named)
+    ]
 
 
 def _change_token(command: ChangePaymentToken, order: Order) -> Sequence[OrderEvent]:

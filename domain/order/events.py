@@ -188,32 +188,47 @@ class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):
 
 
 class HoldPlaced(TimelineEvent, frozen=True, kw_only=True):
-    """The order was put on hold. If `until` is set, the order is cancelled unless it is released by then."""
+    """The order was put on hold. If `until` is set, the order is cancelled unless this hold is released by then.
 
-    SCHEMA = 2
+    `name` identifies the hold within the order. If it is empty, `reason` does. If the shop's hold rule placed the hold,
+    `by` is `hold_rule` and `note` is the rule's reason, which is neither encrypted nor redacted.
+    """
+
+    SCHEMA = 3
 
     reason: HoldReason
     note: Note
     by: str
     at: datetime
     until: datetime | None = None
+    name: str = ""
+
+    @property
+    def rule_reason(self) -> str:
+        """The reason that the hold rule returned, or an empty string for any other hold."""
+        by_rule = self.by == HOLD_RULE_ACTOR and self.reason is HoldReason.BUSINESS_RULE
+        return self.note if by_rule and isinstance(self.note, str) else ""
 
     def summary(self) -> str:
-        return f"{self.reason} until {format_time(self.until)}" if self.until else str(self.reason)
+        hold = f"{self.name} ({self.reason})" if self.name else str(self.reason)
+        if self.until:
+            hold += f" until {format_time(self.until)}"
+        return f"{hold}: {self.rule_reason}" if self.rule_reason else hold
 
 
 class HoldReleased(TimelineEvent, frozen=True, kw_only=True):
-    """A hold was released. The order continues once it has no holds."""
+    """A hold was released. `name` is the same as in `HoldPlaced`. The order continues once it has no holds."""
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     reason: HoldReason
     note: Note
     by: str
     at: datetime
+    name: str = ""
 
     def summary(self) -> str:
-        return f"{self.reason} released"
+        return f"{self.name} ({self.reason}) released" if self.name else f"{self.reason} released"
 
 
 class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):

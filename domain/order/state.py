@@ -13,7 +13,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.order.events import (
-    HOLD_RULE_ACTOR,
     Assignment,
     AssignmentExtended,
     AssignmentReduced,
@@ -35,15 +34,26 @@ from orderwright.domain.order.events import (
     RiskAssessed,
     ShippingAddressChanged,
 )
-from orderwright.domain.personal import Sealed
+from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.values import Units, add_units, subtract_units
 
 
 class Hold(Struct, frozen=True, kw_only=True):
-    """An active hold. `ordinal` is its sequence number, which identifies its expiry timer."""
+    """A hold. `name` is unique among the active holds. `ordinal` is a sequence number that identifies its timer."""
 
+    name: str
+    reason: HoldReason
     ordinal: int
+    note: Note
+    rule_reason: str
+    by: str
+    at: datetime
     until: datetime | None
+
+    @property
+    def is_named(self) -> bool:
+        """Whether the holder chose the name."""
+        return self.name[0].islower()
 
 
 class Order(Struct, frozen=True, kw_only=True):
@@ -52,7 +62,7 @@ class Order(Struct, frozen=True, kw_only=True):
     - `placed`: the order as placed, but with its current address.
     - `address`: the number of address changes. `former_people` holds the personal data before each change.
     - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
-    - `rule_holds`: the ordinal and reason of each hold that the shop's hold rule placed, including released holds.
+    - `holds`: the active holds by name (see `holds.py`). `all_holds` also includes those that have ended.
     - `planned_at`: None if stock allocation is due immediately, as for a new order or after a hold is released.
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
@@ -66,9 +76,8 @@ class Order(Struct, frozen=True, kw_only=True):
     payment_token: str = ""
     former_tokens: tuple[str, ...] = ()
     risk: Literal["approve", "review", "reject"] | None = None
-    holds: Mapping[HoldReason, Hold] = field(default_factory=dict)
-    holds_placed: int = 0
-    rule_holds: tuple[tuple[int, str], ...] = ()
+    holds: Mapping[str, Hold] = field(default_factory=dict)
+    all_holds: tuple[Hold, ...] = ()
     plans: int = 0
     planned_at: datetime | None = None
     short_since: datetime | None = None
@@ -83,6 +92,11 @@ class Order(Struct, frozen=True, kw_only=True):
     open_units: tuple[Units, ...] = ()
     unplanned_units: tuple[Units, ...] = ()
     delays_parcels: bool = False
+
+    @property
+    def holds_placed(self) -> int:
+        """The number of holds, including those that have ended."""
+        return len(self.all_holds)
 
     @property
     def cancellations(self) -> int:
@@ -158,12 +172,9 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
         case RiskAssessed():
             return replace(order, risk=event.decision)
         case HoldPlaced():
-            hold = Hold(ordinal=order.holds_placed + 1, until=event.until)
-            if event.by == HOLD_RULE_ACTOR and isinstance(event.note, str):
-                order = replace(order, rule_holds=(*order.rule_holds, (hold.ordinal, event.note)))
-            return replace(order, holds={**order.holds, event.reason: hold}, holds_placed=hold.ordinal)
+            return _apply_hold(order, event)
         case HoldReleased():
-            holds = {reason: hold for reason, hold in order.holds.items() if reason != event.reason}
+            holds = {name: hold for name, hold in order.holds.items() if name != (event.name or event.reason)}
             return replace(order, holds=holds, planned_at=None)
         case FulfillmentPlanned():
             planned = replace(
@@ -195,6 +206,20 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return replace(order, closed=event.outcome)
         case _:
             assert_never(event)
+
+
+def _apply_hold(order: Order, event: HoldPlaced) -> Order:
+    hold = Hold(
+        name=event.name or event.reason.value,
+        reason=event.reason,
+        ordinal=order.holds_placed + 1,
+        note=event.note,
+        rule_reason=event.rule_reason,
+        by=event.by,
+        at=event.at,
+        until=event.until,
+    )
+    return replace(order, holds={**order.holds, hold.name: hold}, all_holds=(*order.all_holds, hold))
 
 
 def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import HoldReason
+from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.lost_shipments import exceeds_lost_capture, unrecorded_parcels
@@ -17,9 +17,18 @@ from orderwright.domain.process.payment_forecast import funding, to_charge
 from orderwright.domain.values import Money
 
 
-def hold_cause(view: OrderView, reason: HoldReason) -> str:  # noqa: PLR0911 - one case per reason
-    """Return what the order's state shows about the cause of a hold, or an empty string."""
-    payment, total = view.payment, value_ordered(view)
+def hold_label(hold: Hold) -> str:
+    """Return the hold's reason in words, after its name if it has one."""
+    reason = hold.reason.replace("_", " ").lower()
+    return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
+
+
+def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
+    """Return what the order's state shows about the cause of an active hold, or an empty string."""
+    payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
+    if hold.rule_reason or name != hold.reason:  # workers place no other holds with a name
+        return hold.rule_reason
+    reason = hold.reason
     if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
         code = payment.decline_codes[payment.authorizations]
         if code == "payment_of_another_order":
@@ -31,8 +40,6 @@ def hold_cause(view: OrderView, reason: HoldReason) -> str:  # noqa: PLR0911 - o
         refunded = payment.refunded_externally(total.currency)
         cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
         return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
-    if reason is HoldReason.BUSINESS_RULE and reason in view.order.holds:  # rules receive no personal data
-        return dict(view.order.rule_holds).get(view.order.holds[reason].ordinal, "")
     if reason is HoldReason.RECOVERY:
         return "; ".join(view.process.recovery.doubts)
     if reason is HoldReason.INCORRECT_ADDRESS:
@@ -46,9 +53,12 @@ def hold_cause(view: OrderView, reason: HoldReason) -> str:  # noqa: PLR0911 - o
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
-def hold_advice(view: OrderView, reason: HoldReason) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per reason
+def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per reason
     """Return the next step in words, and the name and options of its CLI command."""
-    value, release = value_remaining(view).amount, ("orders release", f"--reason {reason}")
+    holds, value = view.order.holds, value_remaining(view).amount
+    reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
+    is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
+    release = ("orders release", f"--reason {reason}" if is_unique else f"--name {name}")
     if reason is HoldReason.AWAITING_PAYMENT:
         action = "Get a working payment method from the customer, or cancel the order."
         return (action, "orders change", "--payment-token-file FILE") if view.payment.declined else (action, *release)

@@ -13,7 +13,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.process import goods_checks, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.events import Debt, ShopChange
-from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
+from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
@@ -440,21 +440,21 @@ def _shop_changes(view: OrderView) -> Iterator[Item]:
 
 
 def _holds(view: OrderView) -> Iterator[Item]:
-    for reason, hold in () if view.order.closed else view.order.holds.items():
-        if reason is HoldReason.SHOP_CHANGE and {item.key for item in _shop_changes(view)} - view.process.dismissed:
+    for name, hold in () if view.order.closed else view.order.holds.items():
+        if name == HoldReason.SHOP_CHANGE and {item.key for item in _shop_changes(view)} - view.process.dismissed:
             continue  # the change itself is listed
-        if reason is UNKNOWN_CONTENTS and goods_checks.left_with_unknown_contents(view):
+        if name == UNKNOWN_CONTENTS and goods_checks.left_with_unknown_contents(view):
             continue  # the check is listed, and its answer releases the hold
-        problem = f"On hold ({reason.replace('_', ' ').lower()})"
-        if cause := hold_cause(view, reason):
+        problem = f"On hold ({hold_label(hold)})"
+        if cause := hold_cause(view, name):
             problem += f": {cause}"
         if hold.until and view.has_unshipped_goods():
             problem += f"; unshipped units will be cancelled at {format_time(hold.until)}"
-        action, command, options = hold_advice(view, reason)
+        action, command, options = hold_advice(view, name)
         yield Item(
             kind=Kind.HOLD,
             key=f"hold-{hold.ordinal}",
-            tag=f"hold {reason}",
+            tag=f"hold {name}",
             problem=problem,
             action=action,
             command=_command(view, command, options),

@@ -7,6 +7,7 @@ from msgspec import Struct
 
 from orderwright.domain.fulfillment import Sender
 from orderwright.domain.order.events import OptionalEmail
+from orderwright.domain.order.holds import RuleHold
 from orderwright.domain.order.state import Order
 from orderwright.domain.process.warehouse_selection import Warehouse
 
@@ -42,7 +43,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     label_keys_expire: bool = True
     authorization_life: timedelta = timedelta(days=7)
     authorization_margin: timedelta = timedelta(hours=1)
-    hold_rule: Callable[[Order], str | None] | None = None
+    hold_rule: Callable[[Order], Sequence[RuleHold]] | None = None
     warehouse_rule: Callable[[Order, Sequence[Warehouse]], list[Warehouse]] | None = None
     one_capture: bool = False
     amount_steps: tuple[tuple[str, int], ...] = ()

@@ -171,6 +171,9 @@ def hold(  # noqa: PLR0913 - one parameter per option
     *,
     order_id: OrderId,
     reason: Annotated[HoldReason, typer.Option(help="the reason for the hold")] = HoldReason.OTHER,
+    name: Annotated[
+        str | None, typer.Option(help="a lowercase name, such as legal; only a release with this name ends the hold")
+    ] = None,
     note: Note = "",
     until: Annotated[
         datetime | None,
@@ -186,27 +189,28 @@ def hold(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.commands.orders import HoldOrder
 
     deadline = until.replace(tzinfo=cli.settings.zone).astimezone(UTC) if until else None
-    request = HoldOrder(checked_id(order_id), reason=reason, note=parse_note(note), until=deadline)
+    request = HoldOrder(checked_id(order_id), reason=reason, note=parse_note(note), until=deadline, name=name)
     return execute(cli, request, key=key, dry_run=dry_run)
 
 
 @command(app, "release")
-def release(
+def release(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
     reason: Annotated[
         HoldReason | None,
-        typer.Option(help="release only the hold that was placed for this reason (default: all holds)"),
+        typer.Option(help="release only the unnamed hold with this reason (default: one of each reason)"),
     ] = None,
+    name: Annotated[str | None, typer.Option(help="release the hold with this name")] = None,
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Release a hold, so that the order continues."""
+    """Release a hold. The order continues once it has no holds."""
     from orderwright.application.commands.orders import ReleaseOrder
 
-    request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note))
+    request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name)
     return execute(cli, request, key=key, dry_run=dry_run)
 
 

@@ -24,6 +24,7 @@ from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_opt
 if TYPE_CHECKING:
     from orderwright.application.queries.order_detail import OrderEvent
     from orderwright.application.queries.point_in_time import AsOf
+    from orderwright.domain.order import Hold
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("orders", "Inspect, hold, change and cancel orders.")
@@ -140,6 +141,7 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
 _STATUS_FIELDS = ("outcome", "payment", "fulfillment", "holds")
 _AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
 _SECTIONS = (
+    ("HOLDS", "hold_details", ["name", "reason", "by", "placed_at", "until", "rule_reason"]),
     ("LINES", "lines", ["number", "sku", "quantity", "amount", "name"]),
     ("PARCELS", "parcels", ["number", "warehouse", "units", "state", "carrier", "tracking"]),
     ("NOTES", "notes", ["at", "type", "by", "note"]),
@@ -154,6 +156,8 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     return {
         **asdict(order.summary),
+        "holds": list(dict.fromkeys(order.summary.holds)),
+        "hold_details": [_hold_row(hold) for hold in order.view.order.holds.values()],
         "person": order.person,
         "lines": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.lines],
         "parcels": order.summary.parcel_details,
@@ -177,6 +181,17 @@ def _format_amounts(order: dict[str, Any]) -> dict[str, Any]:
         else order["lines"]
     )
     return {**order, "lines": lines, **{name: format_money(order[name], currency) for name in _AMOUNT_FIELDS}}
+
+
+def _hold_row(hold: "Hold") -> dict[str, Any]:
+    times = {"placed_at": hold.at, "until": hold.until}
+    return {
+        "name": hold.name,
+        "reason": hold.reason.value,
+        "by": hold.by,
+        **times,
+        "rule_reason": hold.rule_reason or None,
+    }
 
 
 def _event_row(event: "OrderEvent") -> dict[str, Any]:

@@ -92,4 +92,4 @@ def describe(result: "CommandResult", duplicate: str = "") -> str:
         text += "; the amount owed is not paid automatically (orderwright attention list)"
     if result.awaited:
         text += f"; waiting for the outcome of {', '.join(result.awaited)}"
-    return text
+    return f"{text}; {result.notice}" if result.notice else text

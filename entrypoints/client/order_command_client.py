@@ -103,12 +103,15 @@ class OrderDesk:
             raise result.refusal
         return result.applied
 
-    def hold(self, order_id: str, *, reason: str = "OTHER", note: str = "", key: str = "") -> bool:
+    def hold(
+        self, order_id: str, *, reason: str = "OTHER", note: str = "", key: str = "", name: str | None = None
+    ) -> bool:
         """Stop an order from shipping until the hold is released.
 
         Args:
             order_id: The shop's order ID.
             reason: A `HoldReason` value.
+            name: A lowercase name, such as `legal`. Only a release with this name ends the hold.
             note: An explanation, stored in the order's history.
             key: An idempotency key. Repeating the request with the same key has no effect.
 
@@ -119,15 +122,18 @@ class OrderDesk:
             CommandRefused: An argument is invalid, or the order's state does not allow the command.
             StoreUnavailable: The database did not respond. Retry with the same key.
         """
-        command = HoldOrder(order_id, reason=one_of(HoldReason, reason), note=note)
+        command = HoldOrder(order_id, reason=one_of(HoldReason, reason), note=note, name=name)
         return self.execute(command, key=key).applied
 
-    def release(self, order_id: str, *, reason: str | None = None, note: str = "", key: str = "") -> bool:
-        """Release one or all holds on an order.
+    def release(
+        self, order_id: str, *, reason: str | None = None, note: str = "", key: str = "", name: str | None = None
+    ) -> bool:
+        """Release a named hold, or the unnamed holds, as `ReleaseOrder` does.
 
         Args:
             order_id: The shop's order ID.
-            reason: The `HoldReason` value of the hold to release. Defaults to all holds.
+            reason: The `HoldReason` value of the unnamed hold to release. Defaults to all reasons.
+            name: The name of the hold to release.
             note: An explanation, stored in the order's history.
             key: An idempotency key. Repeating the request with the same key has no effect.
 
@@ -138,7 +144,7 @@ class OrderDesk:
             CommandRefused: An argument is invalid, or the order's state does not allow the command.
             StoreUnavailable: The database did not respond. Retry with the same key.
         """
-        command = ReleaseOrder(order_id, reason=one_of(HoldReason, reason) if reason else None, note=note)
+        command = ReleaseOrder(order_id, reason=one_of(HoldReason, reason) if reason else None, note=note, name=name)
         return self.execute(command, key=key).applied
 
     def refund(  # noqa: PLR0913 - public signature

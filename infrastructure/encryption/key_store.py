@@ -17,11 +17,11 @@ from time import monotonic
 from msgspec.structs import replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.ports.encryption import ERASED
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed, normalize_email
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey, read_person
 
-ERASED = "erased"
 CACHE_TTL_S = 4.0
 """Must be shorter than the wait of an erasure, which is the intake's `KEY_TTL_S`."""
 _MAX_CACHED_KEYS = 50_000

@@ -24,11 +24,11 @@ from orderwright.application.ports.dead_letters import (
     RejectedMessage,
     Resolution,
 )
-from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
+from orderwright.application.ports.encryption import ERASED, REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.infrastructure.encryption.key_store import ERASED, EnvelopeKeyStore
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied

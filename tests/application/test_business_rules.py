@@ -8,10 +8,12 @@ from msgspec.structs import replace
 
 from orderwright import Misconfigured
 from orderwright.application.business_rules import HoldRule, WarehouseRule, check_rule
+from orderwright.application.feed.envelope import from_recorded
 from orderwright.commands import HoldOrder, ReleaseOrder
-from orderwright.domain.order import HoldReason
+from orderwright.domain.order import HoldPlaced, HoldReason
 from orderwright.domain.outside import AssessRisk, AuthorizePayment
 from orderwright.domain.process.hold_descriptions import hold_cause
+from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.process.warehouse_selection import Warehouse
 from tests.support.shop import drive
 
@@ -55,6 +57,32 @@ def test_an_operators_concurrent_hold_does_not_hide_the_rules_reason(shop, rules
     assert hold_cause(shop.view("o1"), HoldReason.BUSINESS_RULE) == "Inspect"
 
 
+def test_each_reason_of_a_rule_is_a_hold_that_needs_its_own_release(shop, rules, worker):
+    rules.hold = lambda _order: ["Send to the ERP", "Inspect", "Inspect"]
+    shop.place("o1")
+    for remaining in (["Send to the ERP", "Inspect"], ["Inspect"]):
+        drive(shop, shop.is_idle, wake_ready_jobs=True)
+        assert [hold.rule_reason for hold in shop.view("o1").order.holds.values()] == remaining
+        shop.handler.execute(ReleaseOrder("o1"), actor="operator")
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+
+
+def test_a_subscriber_sees_the_rules_reasons_and_releases_only_its_own_hold(shop, rules, worker):
+    rules.hold = lambda _order: {"erp": "Send to the ERP", "export": "Check the import rules"}
+    shop.place("o1")
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
+    shop.handler.execute(HoldOrder("o1", name="support", note="The customer called"), actor="operator")
+    events = [from_recorded(row).event for row in shop.store.read_orders(["o1"]) if type(row.event) is HoldPlaced]
+    assert [(event.name, event.note) for event in events] == [*rules.hold(None).items(), ("support", "[redacted]")]
+    shop.handler.execute(ReleaseOrder("o1", name="erp"), actor="erp")
+    drive(shop, shop.is_idle, wake_ready_jobs=True)
+    assert [(item.problem, item.command) for item in order_items(shop.view("o1"))] == [
+        ("On hold (export: business rule): Check the import rules", "orderwright orders release o1 --name export"),
+        ("On hold (support: other)", "orderwright orders release o1 --name support"),
+    ]
+    assert not shop.world.requests(AuthorizePayment)
+
+
 def test_the_first_warehouse_with_stock_ships_and_an_omitted_one_never_does(shop, rules, worker):
     rules.rank = lambda order, _warehouses: ["south"] if order.order_id == "only" else ["south", "north"]
     shop.place("only", "fallback")
@@ -69,7 +97,10 @@ def test_the_first_warehouse_with_stock_ships_and_an_omitted_one_never_does(shop
 
 @pytest.mark.parametrize(
     ("name", "invalid"),
-    [("hold", [True, False, "", "a\0b", "\ud800", "x" * 201]), ("rank", [None, [], "north", ["west"], [["north"]]])],
+    [
+        ("hold", [True, False, "", "a\0b", "\ud800", "x" * 201, ["a", None], {"ERP": "a"}, {"erp": ""}]),
+        ("rank", [None, [], "north", ["west"], [["north"]]]),
+    ],
 )
 def test_a_failing_rule_stops_only_its_order(shop, rules, worker, name, invalid):
     results = {f"bad{n}": result for n, result in enumerate([*invalid, KeyError("zone"), SystemExit(1)])}

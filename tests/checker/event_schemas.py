@@ -375,6 +375,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "MessageRestored": _DECIDED_2,
 }
 SHAPES_3: dict[str, dict[str, Any]] = {
+    **{name: {**SHAPES_2[name], "name": "text"} for name in ("HoldPlaced", "HoldReleased")},
     "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }

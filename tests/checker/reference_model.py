@@ -201,7 +201,8 @@ def _held(model: OrderModel, event: Event) -> None:
 
 
 def _released(model: OrderModel, event: Event) -> None:
-    model.holds = [reason for reason in model.holds if reason != event.data["reason"]]
+    if event.data["reason"] in model.holds:  # several holds can have one reason
+        model.holds.remove(event.data["reason"])
 
 
 def _planned(model: OrderModel, event: Event) -> None:

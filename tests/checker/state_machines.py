@@ -379,16 +379,16 @@ def _order_rules(events: Sequence[Event]) -> Iterator[str]:
         yield "risk was assessed twice"
     held: set[str] = set()
     for event in events:
-        reason = event.data.get("reason", "")
-        if event.type == "HoldPlaced" and reason in held:
-            yield f"held twice for {reason}"
-        if event.type == "HoldReleased" and reason not in held:
-            yield f"{reason} was released without a hold"
+        name = event.data.get("name") or event.data.get("reason", "")
+        if event.type == "HoldPlaced" and name in held:
+            yield f"held twice for {name}"
+        if event.type == "HoldReleased" and name not in held:
+            yield f"{name} was released without a hold"
         if event.type == "FulfillmentPlanned" and event.data["assignments"] and held:
             yield f"planned while held for {', '.join(held)}"
         if event.type == "CancellationRequested" and "units" not in event.data:
             held.clear()
-        held = held | {reason} if event.type == "HoldPlaced" else held - {reason}
+        held = held | {name} if event.type == "HoldPlaced" else held - {name}
 
 
 def _payment_rules(events: Sequence[Event]) -> Iterator[str]:

@@ -34,9 +34,9 @@ def _hold_timer_problems(events: list[Event], now: datetime, expect: Expect) -> 
         at, data = parse_timestamp(event.recorded_at), event.data
         match event.type:
             case "HoldPlaced" if data["until"]:
-                due[data["reason"]] = parse_timestamp(data["until"])
+                due[data.get("name") or data["reason"]] = parse_timestamp(data["until"])
             case "HoldReleased" if data["by"] != "timer":
-                due.pop(data["reason"], None)
+                due.pop(data.get("name") or data["reason"], None)
             case "CancellationRequested" | "HoldReleased" if data["by"] == "timer":
                 fired += 1
                 problems += _firing_problems(at, min(due.values(), default=None), expect)

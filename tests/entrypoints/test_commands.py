@@ -170,6 +170,15 @@ def test_every_entry_point_appends_the_same_events_once_and_is_audited(shop, dat
     assert log == [("cli", audited), ("shop", audited), ("web", audited)]
 
 
+def test_the_cli_keeps_a_second_hold_and_says_which_holds_remain(shop, cli):
+    shop.place("o1")
+    for options in ("--note legal", "--note address", "--name export --until 2100-01-01"):
+        assert "HoldPlaced" in cli(f"orders hold o1 {options}").stderr
+    assert re.search(r"HOLDS.*OTHER-2.*export.*2100-01-01", cli("orders show o1").stdout, re.DOTALL)
+    assert "still on hold: OTHER-2, export" in cli("orders release o1").stderr
+    assert "still on hold: OTHER-2\n" in cli("orders release o1 --name export").stderr
+
+
 def test_one_key_cancels_two_orders(shop, cli):
     shop.place("o1", "o2")
     for order_id in ("o1", "o2"):

@@ -128,7 +128,7 @@ def _placed(order: Order, _: str, event: Any) -> None:
 
 def _hold(order: Order, _: str, event: Any) -> None:
     require(not order.closed and (not order.cancelling or order.partial_cancel), "held while closed or being cancelled")
-    order.holds.add(event.reason)
+    order.holds.add(event.name or event.reason)
 
 
 def _planned(order: Order, _: str, event: Any) -> None:
@@ -192,7 +192,7 @@ def _closed(order: Order, _: str, event: Any) -> None:
 
 def _released_hold(order: Order, _: str, event: Any) -> None:
     order.clear_failures("expire")
-    order.holds.discard(event.reason)
+    order.holds.discard(event.name or event.reason)
 
 
 # --- the payment ---

@@ -179,7 +179,15 @@ def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop
     drive(shop, lambda: shop.closed("A"), shop.worker(), wake_ready_jobs=True)
     webhooks.send()
     held, released, cancelled = (event["data"] for event in receiver.events())
-    assert held == {"order_id": "A", "original_order_id": None, "reason": "OTHER", "holds": ["OTHER"]}
+    assert held == {
+        "order_id": "A",
+        "original_order_id": None,
+        "reason": "OTHER",
+        "holds": ["OTHER"],
+        "name": "OTHER",
+        "rule_reason": None,
+        "hold_names": ["OTHER"],
+    }
     assert released["holds"] == []
     assert (cancelled["reason"], cancelled["partial"]) == ("customer", False)
 

@@ -17,11 +17,18 @@ class AcceptedOrder(OrderPayload, frozen=True):
 
 
 class OrderHold(OrderPayload, frozen=True):
-    """`reason` is a `HoldReason` value. `holds` lists the reasons of all holds that the order has after this event."""
+    """`reason` is a `HoldReason` value, and `name` is the name with which to release the hold.
+
+    `rule_reason` is the hold rule's text, if the rule placed the hold. `holds` and `hold_names` list the reasons and
+    names of all holds that the order has after this event.
+    """
 
     order_id: str
     reason: str
     holds: list[str]
+    name: str
+    rule_reason: str | None
+    hold_names: list[str]
 
 
 class Cancellation(OrderPayload, frozen=True):
@@ -47,7 +54,10 @@ def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> Accept
 
 
 def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: OrderView) -> OrderHold:
-    return OrderHold(decode_id(view.order_id), envelope.event.reason, sorted(view.order.holds))
+    event, active = envelope.event, view.order.holds
+    name, reasons = event.name or event.reason, sorted({hold.reason.value for hold in active.values()})
+    rule_reason = next((hold.rule_reason for hold in reversed(view.order.all_holds) if hold.name == name), "")
+    return OrderHold(decode_id(view.order_id), event.reason, reasons, name, rule_reason or None, sorted(active))
 
 
 def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Cancellation | None:

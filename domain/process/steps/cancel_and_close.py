@@ -37,16 +37,18 @@ def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
 def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if key.part == AUTHORIZATION:
         return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
-    expired = [reason for reason, hold in view.order.holds.items() if hold.ordinal == key.ordinal]
-    if not expired:
+    expired = next((hold for hold in view.order.holds.values() if hold.ordinal == key.ordinal), None)
+    if expired is None:
         return StepResult()
     if not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments):
-        release = orders.ReleaseHold(reason=expired[0], note="nothing is left to hold", by="timer", at=context.now)
+        release = orders.ReleaseHold(
+            reason=None, name=expired.name, note="nothing is left to hold", by="timer", at=context.now
+        )
         return StepResult(changes=on_order(view, release))
-    reason = CancelReason.DECLINED if expired[0] is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
+    reason = CancelReason.DECLINED if expired.reason is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
     command = orders.RequestCancellation(
         reason=reason,
-        note=f"the hold {expired[0]} expired",
+        note=f"the hold {expired.name} expired",
         by="timer",
         at=context.now,
         handed_over=view.handed_over(),

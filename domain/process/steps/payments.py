@@ -13,6 +13,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.order.events import HOLD_RULE_ACTOR
+from orderwright.domain.order.holds import RuleHold, generated_name
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value, value_handed_over, value_ordered
@@ -24,6 +25,7 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
     external_call,
     idempotency_key,
     on_order,
@@ -57,22 +59,26 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
     command = orders.RecordRisk(
         decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
     )
-    if response.decision == "reject" or (hold := _business_rule_hold(view, context)) is None:
-        return StepResult(changes=on_order(view, command))
-    if hold.reason in view.order.holds:
+    holds = [] if response.decision == "reject" else _new_rule_holds(view, context)
+    if any((hold.name or HoldReason.BUSINESS_RULE) in view.order.holds for hold in holds):
         return StepResult()  # an operator has just placed such a hold; this step runs again after its release
-    return StepResult(changes=on_order(view, command, hold))
+    changes, reason = on_order(view, command), HoldReason.BUSINESS_RULE
+    for hold in holds:
+        held = after(view, changes)
+        name = hold.name or generated_name(held.order, reason)
+        changes += on_order(
+            held, PlaceHold(reason=reason, note=hold.reason, by=HOLD_RULE_ACTOR, at=context.now, name=name)
+        )
+    return StepResult(changes=changes)
 
 
-def _business_rule_hold(view: OrderView, context: Context) -> PlaceHold | None:
-    """Return the hold that the shop's rule requests, unless the rule has held the order for that reason before."""
+def _new_rule_holds(view: OrderView, context: Context) -> list[RuleHold]:
+    """Return the holds that the shop's rule requests, except those that it has placed on the order before."""
     order, rule = view.order, context.policy.hold_rule
     if rule is None or order.risk is not None or order.is_ending() or not view.has_unshipped_goods():
-        return None
-    reason = rule(order)
-    if reason is None or reason in dict(order.rule_holds).values():
-        return None
-    return PlaceHold(reason=HoldReason.BUSINESS_RULE, note=reason, by=HOLD_RULE_ACTOR, at=context.now)
+        return []
+    earlier = {RuleHold(reason=hold.rule_reason, name=hold.name if hold.is_named else "") for hold in order.all_holds}
+    return [hold for hold in rule(order) if hold not in earlier]
 
 
 def _pending_since(view: OrderView) -> datetime | None:

@@ -119,8 +119,9 @@ def _unit_texts(units: Sequence[Units]) -> list[str]:
 def _report(context: RequestContext, result: CommandResult, success: Redirect, action: str) -> Redirect:
     if result.refusal:
         raise CommandRefused(f"Too late: {result.refusal.reason}")
+    notice = f" {result.notice[:1].upper()}{result.notice[1:]}." if result.notice else ""
     if result.status in _NOT_APPLIED:
-        return replace(success, message=_NOT_APPLIED[result.status], is_warning=True)
+        return replace(success, message=_NOT_APPLIED[result.status] + notice, is_warning=True)
     message, summary = success.message, describe(result.effect, action)
     if result.status is Status.DUPLICATE:  # after a double click, the browser shows only this second response
         message = "This form was already submitted and was not applied again."
@@ -131,4 +132,4 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
         message += " Charge for the goods or take them back."
     if result.awaited:
         message += " The cancellation completes when the pending external calls finish."
-    return replace(success, message=message, is_warning=not result.applied and not summary)
+    return replace(success, message=message + notice, is_warning=not result.applied and not summary)

@@ -35,6 +35,7 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.events import StepSucceeded
+from orderwright.domain.process.hold_descriptions import hold_label
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
@@ -109,6 +110,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "order_id": order_id,
         "order": order.summary,
         "number": number,
+        "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
         "customer": order.person if context.reveals_personal_data() else None,
         "cancellable": form_lines(order, _cancellable_units(order.view)),
         "refundable": form_lines(order, refundable_units(order.view)),
@@ -207,7 +209,7 @@ def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     summary, person = order.summary, order.person
     yield from ((name, status(value)) for name in _STATUSES if (value := getattr(summary, name)))
     yield from ((name, getattr(summary, name)) for name in _COUNTS)
-    yield "holds", ", ".join(map(status, summary.holds))
+    yield "holds", ", ".join(map(hold_label, order.view.order.holds.values()))
     yield "cancellation", summary.cancelling and "requested"
     yield "failed steps", ", ".join(spaced(step) for step, _, _ in order.view.process.failed)
     if isinstance(person, Mapping):
@@ -286,21 +288,22 @@ def hold(context: RequestContext, order_id: str) -> Redirect:
     """Hold the order for some days, or until it is released."""
     reason, days = choice(context.request, "reason", HoldReason), whole_number(context.request, "days", maximum=365)
     until = context.services.handler.now() + timedelta(days=days) if days else None
-    command = HoldOrder(order_id, reason=reason, note=note(context.request), until=until)
+    name = context.request.form.get("name", "").strip() or None
+    command = HoldOrder(order_id, reason=reason, note=note(context.request), until=until, name=name)
     return _submit(context, command, "The order is on hold.")
 
 
 def release(context: RequestContext, order_id: str) -> ViewResult:
-    """Release one hold, or all holds. A release that has an effect on money needs confirmation."""
+    """Release one hold, or the unnamed holds. A release that has an effect on money needs confirmation."""
     if "confirmed" in context.request.form and "reason" not in context.request.form:
         raise CommandRefused("no hold was selected; choose the hold to release", field="reason")
-    reason = choice(context.request, "reason", HoldReason) if context.request.form.get("reason") else None
-    command = ReleaseOrder(order_id, reason=reason, note=note(context.request))
-    done = Redirect("This hold is released." if reason else "The order is released.", "order", {"order_id": order_id})
+    name = context.request.form.get("reason") or None  # the reason of an unnamed hold is also its name
+    command = ReleaseOrder(order_id, name=name, note=note(context.request))
+    done = Redirect("This hold is released." if name else "The holds are released.", "order", {"order_id": order_id})
     if not context.request.form.get("confirmed"):
         with suppress(EffectChanged):
             return run_command(context, command, done, expect=Effect())
-    return confirm_on_order(context, command, done.message, "Release the hold" if reason else "Release all holds")
+    return confirm_on_order(context, command, done.message, "Release the hold" if name else "Release all holds")
 
 
 def cancel(context: RequestContext, order_id: str) -> ViewResult:

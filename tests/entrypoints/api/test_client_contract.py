@@ -73,6 +73,22 @@ def test_an_order_with_any_id_is_readable_at_once_without_a_projector(client):
         client.get_order("")
 
 
+def test_an_order_shows_its_tags_and_holds_and_each_hold_is_released_by_name(client):
+    client.submit(document(order_id="o1", tags=["b2b"]))
+    assert client.execute(commands.HoldOrder("o1", name="legal", note="first"))
+    assert client.execute(commands.HoldOrder("o1", note="first"))
+    assert not client.execute(commands.HoldOrder("o1", note="first"))
+    assert client.execute(commands.HoldOrder("o1", note="second"))
+    order = client.get_order("o1")
+    assert (order.tags, order.holds) == (("b2b",), ("OTHER",))
+    assert [hold.name for hold in order.hold_details] == ["legal", "OTHER", "OTHER-3"]
+    assert client.execute(commands.ReleaseOrder("o1")).notice == "the order is still on hold: legal, OTHER-3"
+    assert client.execute(commands.ReleaseOrder("o1", name="OTHER-3"))
+    assert client.get_order("o1").status == "held"
+    assert client.execute(commands.ReleaseOrder("o1", name="legal"))
+    assert client.get_order("o1").holds == ()
+
+
 def test_each_order_of_a_batch_has_its_own_outcome(client):
     largest = json.dumps(document(order_id="large"))[:-1].ljust(MAX_BYTES - 1) + "}"
     order, changed = document(order_id="1"), document(order_id="1", note="changed")

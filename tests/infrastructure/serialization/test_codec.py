@@ -91,7 +91,8 @@ def test_order_placed_v1_is_upcast_without_loss() -> None:
 def test_v1_notes_are_preserved() -> None:
     for name in ("HoldPlaced", "HoldReleased", "CancellationRequested"):
         stored = golden()[f"{name}/1"]
-        assert json.loads(encode(decode(name, 1, json.dumps(stored)))[2]) == stored
+        added = {"name": ""} if name.startswith("Hold") else {}
+        assert json.loads(encode(decode(name, 1, json.dumps(stored)))[2]) == stored | added
 
 
 def test_no_stored_event_type_has_been_removed() -> None:

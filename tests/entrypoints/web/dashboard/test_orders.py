@@ -165,6 +165,17 @@ def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admi
     assert "On hold (incorrect address)" in admin.page("/order/o1").text
 
 
+def test_a_named_hold_is_released_only_by_its_name(shop: PostgresShop, admin: Browser) -> None:
+    shop.place("o1")
+    admin.submit("/order/o1", "/hold/", reason="OTHER", name="legal")
+    admin.submit("/order/o1", "/hold/", reason="OTHER")
+    assert 'id="error-name"' in admin.submit("/order/o1", "/hold/", reason="OTHER", name="Legal Team").text
+    assert "On hold (legal: other, other)" in admin.page("/order/o1").text
+    assert "still on hold: legal." in admin.follow(admin.submit("/order/o1", "/release/", reason="OTHER"))
+    assert "This hold is released." in admin.follow(admin.submit("/order/o1", "/release/"))
+    assert not shop.view("o1").order.holds
+
+
 def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.world.services.behave(transit_ms=86_400_000)
     shop.receive("cup")

@@ -1,0 +1,57 @@
+"""Rules for the names of holds, and for which holds a release applies to.
+
+A name that the holder chose starts with a lowercase letter. An unnamed hold is identified by its reason (`OTHER`), and
+a further unnamed hold with that reason also by its ordinal (`OTHER-2`). Workers place and release only the former kind.
+"""
+
+import re
+
+from msgspec import Struct
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.events import HoldReason
+from orderwright.domain.order.state import Hold, Order
+
+NAME_FORMAT = "1 to 40 lowercase letters, digits, hyphens and underscores, starting with a letter"
+
+
+class RuleHold(Struct, frozen=True, kw_only=True):
+    """A hold that the shop's hold rule requests. `name` is empty unless the rule chose one."""
+
+    reason: str
+    name: str = ""
+
+
+def is_valid_name(name: object) -> bool:
+    """Return whether a holder may choose this name."""
+    return isinstance(name, str) and re.fullmatch(r"[a-z][a-z0-9_-]{0,39}", name) is not None
+
+
+def generated_name(order: Order, reason: HoldReason) -> str:
+    """Return the name to store for a new unnamed hold: empty, unless the reason already identifies another hold."""
+    return f"{reason}-{order.holds_placed + 1}" if reason in order.holds else ""
+
+
+def holds_to_release(order: Order, reason: HoldReason | None, name: str, by: str) -> list[Hold]:
+    """Return the hold with this name or, without a name, one unnamed hold of each matching reason.
+
+    Of several unnamed holds with one reason, the actor's own comes first, and then the oldest. Each therefore needs its
+    own release. Raises `CommandRefused` if the request fits no hold and cannot be the repetition of a release.
+    """
+    if name:
+        known = [hold for hold in order.all_holds if hold.name == name]
+        if not known:
+            active = f"its holds are {', '.join(order.holds)}" if order.holds else "it is not on hold"
+            raise CommandRefused(f"the order has no hold named {name}; {active}", field="name")
+        if reason not in (None, known[-1].reason):
+            raise CommandRefused(f"the hold {name} has the reason {known[-1].reason}, not {reason}", field="reason")
+        return [order.holds[name]] if name in order.holds else []
+    matching = [hold for hold in order.holds.values() if reason in (None, hold.reason)]
+    if matching and all(hold.is_named for hold in order.all_holds if reason in (None, hold.reason)):
+        names = ", ".join(hold.name for hold in matching)
+        raise CommandRefused(f"a named hold is released only by its name; specify one of {names}", field="name")
+    chosen: dict[HoldReason, Hold] = {}
+    for hold in sorted(matching, key=lambda hold: hold.by != by):
+        if not hold.is_named:
+            chosen.setdefault(hold.reason, hold)
+    return [hold for hold in matching if hold in chosen.values()]
