@@ -1,6 +1,6 @@
 """Operator actions on circuit breakers: show their status and history, or force them open or closed."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -8,12 +8,9 @@ from orderwright.application.breakers.model import Breaker, BreakerStore, Change
 from orderwright.application.breakers.outage_retry_exemption import ExcludeOutageTime, no_outage_credit
 from orderwright.application.breakers.shared_breakers import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.state_machine import apply, expire_override
-from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
-BREAKER_NAMES = tuple(sorted(set(DEPENDENCY.values())))
 MAX_BACKLOG_COUNT = 100_000
 
 
@@ -37,7 +34,11 @@ class BreakerView:
 
 
 class BreakerControl:
-    """Inspect and override circuit breakers. Every method may raise `StoreUnavailable`."""
+    """Inspect and override circuit breakers. Every method may raise `StoreUnavailable`.
+
+    `named` lists the named dependencies in the settings. The breaker of any other name is listed while it is open or
+    forced, because its jobs can outlast the setting.
+    """
 
     def __init__(
         self,
@@ -46,20 +47,26 @@ class BreakerControl:
         *,
         process: str,
         exclude_outage_time: ExcludeOutageTime = no_outage_credit,
+        named: Iterable[str] = (),
     ) -> None:
+        self._names = {*BUILT_IN_DEPENDENCIES, *named}
         self._store = store
         self._limits = limits
         self._process = process
         self._exclude_outage_time = exclude_outage_time
 
-    def view(self, names: Iterable[str] = BREAKER_NAMES) -> list[BreakerView]:
+    def view(self, names: Iterable[str] | None = None) -> list[BreakerView]:
         """Return the status of the named breakers (all by default), including those that have never opened."""
         now, breakers = self._store.read()
+        if names is None:
+            names = sorted(self._names | {name for name, row in breakers.items() if row.forced or row.is_limited()})
         return [self._view(breakers.get(name, Breaker(dependency=name)), now) for name in names]
 
     def history(self, dependency: str | None, limit: int) -> Sequence[Transition]:
         """Return the recorded state transitions, newest first."""
-        return self._store.transitions(_validate_dependency(dependency) if dependency else None, limit)
+        if dependency:
+            self._validate(dependency, self._store.read()[1])
+        return self._store.transitions(dependency or None, limit)
 
     def force(
         self, dependency: str, to: State | None, *, duration: timedelta | None, who: str, why: str
@@ -68,9 +75,9 @@ class BreakerControl:
 
         Return the resulting transitions. Raises `CommandRefused` for an unknown service.
         """
-        _validate_dependency(dependency)
         for _ in range(MAX_CAS_ATTEMPTS):
             now, breakers = self._store.read()
+            self._validate(dependency, breakers)
             before = breakers.get(dependency, Breaker(dependency=dependency))
             until = now + duration if duration else None
             rate = self._store.normal_rate(dependency, slot_s=SLOT_S)
@@ -79,7 +86,7 @@ class BreakerControl:
             changes = tuple(output for output in outputs if isinstance(output, Changed))
             if after == before or self._store.compare_and_set(after, changes, process=self._process):
                 if after.state is State.CLOSED and before.state is not State.CLOSED:
-                    self._exclude_outage_time(steps_calling(dependency, frozenset(Step)), before.troubled_since, now)
+                    self._exclude_outage_time(jobs_calling(dependency), before.troubled_since, now)
                 return changes
         raise StoreUnavailable(
             f"cannot update the {dependency} circuit breaker: too many concurrent changes; try again"
@@ -97,15 +104,14 @@ class BreakerControl:
             forced_until=breaker.forced_until,
             failure_rate=breaker.failure_rate if limited else None,
             permits_out=sum(permit.expires_at > now for permit in breaker.permits),
-            waiting=self._store.count_waiting(steps_calling(breaker.dependency, frozenset(Step)), MAX_BACKLOG_COUNT),
+            waiting=self._store.count_waiting(jobs_calling(breaker.dependency), MAX_BACKLOG_COUNT),
             next_probe=breaker.next_probe(),
             held_until=breaker.hold_until if breaker.is_paused(now) else None,
             normal_rate=self._store.normal_rate(breaker.dependency, slot_s=SLOT_S),
             release_rate=breaker.rate(now, self._limits) if breaker.state is State.RECOVERING else None,
         )
 
-
-def _validate_dependency(dependency: str) -> str:
-    if dependency not in BREAKER_NAMES:
-        raise CommandRefused(f"unknown circuit breaker {dependency}: choose one of {', '.join(BREAKER_NAMES)}")
-    return dependency
+    def _validate(self, dependency: str, stored: Mapping[str, Breaker]) -> None:
+        if dependency not in self._names and dependency not in stored:
+            names = ", ".join(sorted(self._names))
+            raise CommandRefused(f"unknown circuit breaker {dependency}: choose one of {names}")

@@ -14,8 +14,8 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.process.job_dependencies import jobs_calling
 from orderwright.domain.process.jobs import Step
 
 log = structlog.get_logger()
@@ -72,7 +72,7 @@ class OutageCredits:
         while (entry := self._pop_due(now)) is not None:
             _, dependency, credit = entry
             try:
-                jobs = credit(steps_calling(dependency, frozenset(Step)))
+                jobs = credit(jobs_calling(dependency))
             except StoreUnavailable as error:
                 self._enqueue(entry)
                 log.warning("failed to restore attempts; will retry", dependency=dependency, reason=error.reason)

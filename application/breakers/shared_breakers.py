@@ -43,7 +43,6 @@ from orderwright.application.breakers.outage_retry_exemption import (
 )
 from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
-from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.domain.errors import (
@@ -56,8 +55,8 @@ from orderwright.domain.errors import (
     StoreUnavailable,
     Unavailable,
 )
-from orderwright.domain.process.jobs import Job, Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
+from orderwright.domain.process.jobs import Job
 
 log = structlog.get_logger()
 
@@ -97,9 +96,9 @@ class SharedBreakers:
         self._refresh_interval_s = refresh_interval_s
         self._clock = clock
         self._random = random
-        self._local_states = {
-            name: LocalBreakerState(name, self._limits, clock()) for name in sorted(set(DEPENDENCY.values()))
-        }
+        self._local_states = {name: LocalBreakerState(name, self._limits, clock()) for name in BUILT_IN_DEPENDENCIES}
+        self._adding = threading.Lock()
+        self._created_at = clock()
         self._limited: frozenset[str] = frozenset()
         self._outliers: frozenset[tuple[str, str]] = frozenset()
         self._refreshing = threading.Lock()
@@ -173,13 +172,21 @@ class SharedBreakers:
 
     def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of a call. Errors are only logged, so that the call's response is never lost."""
-        local = self._local_states.get(dependency)
+        local = self._local_state(dependency)
         if local is None or isinstance(error, BreakerOpen):
             return
         try:
             self._report(local, job, error, elapsed_s)
         except Exception:
             log.exception("failed to record a call in the circuit breaker", dependency=dependency)
+
+    def _local_state(self, dependency: str) -> LocalBreakerState | None:
+        """Return a service's state. Create that of a named dependency in a copy, because other threads iterate."""
+        if dependency not in self._local_states and ":" in dependency:
+            with self._adding:
+                added = LocalBreakerState(dependency, self._limits, self._created_at)
+                self._local_states = {dependency: added, **self._local_states}
+        return self._local_states.get(dependency)
 
     def _report(self, local: LocalBreakerState, job: Job, error: Exception | None, elapsed_s: float) -> None:
         """Update the breaker, offloading store access so that it does not block other greenlets on this thread."""
@@ -311,6 +318,8 @@ class SharedBreakers:
         requested_at = self._clock()
         at, shared = self._store.read()
         self._time = (at, requested_at)
+        for name in shared:
+            self._local_state(name)
         for name, local in self._local_states.items():
             stored = shared.get(name, Breaker(dependency=name))
             previous = self._update_local(local, stored, requested_at)
@@ -340,7 +349,7 @@ class SharedBreakers:
     def _check_backlog(self, local: LocalBreakerState) -> None:
         name = local.breaker.dependency
         limit = int(local.breaker.rate(self._now(), self._limits) * self._limits.idle_s) + 1
-        backlog = self._store.count_waiting(steps_calling(name, frozenset(Step)), min(limit, 100_000))
+        backlog = self._store.count_waiting(jobs_calling(name), min(limit, 100_000))
         if backlog >= limit:
             return  # only a lower bound, which would look small if recovery started or sped up during the count
         with local.update_lock:

@@ -7,8 +7,7 @@ Implementations must be thread-safe. A `dependency` argument is the name of an e
 
 from typing import Protocol
 
-from orderwright.domain.process.jobs import Job, Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.jobs import Job
 
 
 class Gate(Protocol):
@@ -86,13 +85,3 @@ class AllClosed:
 
     def outliers(self) -> frozenset[tuple[str, str]]:
         return frozenset()
-
-
-def steps_calling(dependency: str, steps: frozenset[Step]) -> list[Step]:
-    """Return the steps in `steps` that call the given service."""
-    return sorted(step for step in steps if DEPENDENCY.get(step) == dependency)
-
-
-def steps_not_calling(steps: frozenset[Step], dependencies: frozenset[str]) -> frozenset[Step]:
-    """Return the steps that call none of the given services."""
-    return frozenset(step for step in steps if DEPENDENCY.get(step) not in dependencies) if dependencies else steps

@@ -73,7 +73,8 @@ def examine(bottleneck: Bottleneck | None) -> list[Finding]:
 
 def _restriction(step: StepQueueStats, breakers: Sequence["BreakerView"], live: EffectiveSettings) -> Bottleneck | None:
     """Return the setting or circuit breaker that restricts this step, if any."""
-    service = DEPENDENCY.get(step.step, "")
+    waits = step.waits_by_service(DEPENDENCY.get(step.step, ""))
+    service = max(waits, key=waits.__getitem__)
     if step.step in live.paused:
         return Bottleneck(f"the {step.step} step is paused", "to resume the step, remove it from the `paused` setting")
     if any(breaker.dependency == service and breaker.state is not State.CLOSED for breaker in breakers):

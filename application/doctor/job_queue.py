@@ -1,13 +1,13 @@
 """Health checks that report which Orderwright processes are running and how many jobs are waiting."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.model import State
-from orderwright.application.breakers.worker_interfaces import steps_calling
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.settings.runtime_settings import EffectiveSettings
+from orderwright.domain.process.job_dependencies import JobFilter, jobs_not_calling
 from orderwright.domain.process.jobs import Step
 
 if TYPE_CHECKING:
@@ -23,13 +23,8 @@ def examine(
 ) -> Iterator[Finding]:
     """Run the checks. Jobs blocked by a breaker or a paused step are not overdue: more workers would not help."""
     yield _processes(diagnosis.processes())
-    blocked_steps = [
-        step
-        for breaker in control.view()
-        if breaker.state is not State.CLOSED
-        for step in steps_calling(breaker.dependency, STEPS)
-    ]
-    yield from _backlog(diagnosis, {*blocked_steps, *live().paused})
+    blocked = [breaker.dependency for breaker in control.view() if breaker.state is not State.CLOSED]
+    yield from _backlog(diagnosis, jobs_not_calling(blocked, STEPS - live().paused))
 
 
 def _processes(names: Sequence[str]) -> Finding:
@@ -38,8 +33,8 @@ def _processes(names: Sequence[str]) -> Finding:
     return Finding(check="processes", state="ok", why=f"{', '.join(names[:MAX_LISTED]) or 'none running'}{more}")
 
 
-def _backlog(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Finding]:
-    jobs = diagnosis.job_counts(blocked_steps=blocked_steps)
+def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]:
+    jobs = diagnosis.job_counts(unblocked)
     why = f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead"
     yield Finding(check="work list", state="ok", why=why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:

@@ -86,9 +86,9 @@ class AdvanceResult(Struct, frozen=True, kw_only=True):
     """The jobs that this worker started without claiming them from the job queue."""
 
 
-def unlimited_capacity(step: Step) -> bool:
-    """Report free capacity for every step."""
-    del step
+def unlimited_capacity(job: DesiredJob) -> bool:
+    """Report free capacity for every job."""
+    del job
     return True
 
 
@@ -105,7 +105,7 @@ class RunnerOptions:
     actor: str
     retry_decider: RetryDecider
     carry: bool = True
-    has_capacity: Callable[[Step], bool] = unlimited_capacity
+    has_capacity: Callable[[DesiredJob], bool] = unlimited_capacity
 
 
 def failure_disposition(decision: Retry | GiveUp, job: Job) -> JobDisposition:
@@ -189,7 +189,7 @@ class _OrderRunner:
             self._give_up(job, decision)
         else:
             self._attempt(job, lambda: steps.begin(self._view, job, self._context))
-            if job.key in self._calls and required == {job.key: DesiredJob(job.key)}:
+            if job.key in self._calls and required == {job.key: DesiredJob(job.key, None, job.dependency)}:
                 # Recording that a call is starting does not change the required jobs, so do not derive them again.
                 self._loaded = LoadedOrder(view=self._view, desired_jobs=required, traceparent=self._traceparent)
 
@@ -200,12 +200,12 @@ class _OrderRunner:
             claimable = [
                 key
                 for key in sorted(required.keys() - self._initial_jobs)
-                if required[key].due is None and self._can_claim(key)
+                if required[key].due is None and self._can_claim(required[key])
             ]
             if not claimable:
                 return
             for key in claimable:
-                job = Job(key, 1, self._options.owner.epoch)
+                job = Job(key, 1, self._options.owner.epoch, dependency=required[key].dependency)
                 self._carried[key] = job
                 stock = steps.stock_to_begin(self._view, key, self._context.warehouses)
                 if any(stream not in self._context.stock for stream in stock):
@@ -213,9 +213,10 @@ class _OrderRunner:
                 else:
                     self.begin(job)
 
-    def _can_claim(self, key: JobKey) -> bool:
+    def _can_claim(self, job: DesiredJob) -> bool:
+        key = job.key
         claimable = key.step in self._options.steps and key not in self._carried and key not in self._left_for_others
-        if claimable and not self._options.has_capacity(key.step):
+        if claimable and not self._options.has_capacity(job):
             self._left_for_others.add(key)
             return False
         return claimable

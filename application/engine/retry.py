@@ -33,6 +33,7 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
+from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
@@ -136,7 +137,7 @@ class RetryDecider:
             return self._postpone(error, job)
         if isinstance(error, OutcomeUnknown) and error.may_duplicate:
             return self._repeat_once(error, job, now)
-        dependency = DEPENDENCY.get(job.key.step, "")
+        dependency = dependency_of(job)
         is_outlier = (dependency, job.key.order_id) in self.outliers
         remembered = isinstance(error, OutcomeUnknown) and error.remembered
         during_outage = dependency in self.unhealthy and not is_outlier and not remembered
@@ -170,10 +171,10 @@ class RetryDecider:
         return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_describe(error), parked_on=parked_on)
 
     def _retry(self, error: Exception, job: Job, *, counts: bool) -> Retry:
-        policy, dependency = self.retries.of(job.key.step), DEPENDENCY.get(job.key.step)
+        policy, dependency = self.retries.of(job.key.step), dependency_of(job)
         attempts = min(job.attempts, 4) if isinstance(error, Unavailable) else job.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
-        if dependency is not None and dependency not in self.unhealthy and not self.may_retry(dependency):
+        if dependency and dependency not in self.unhealthy and not self.may_retry(dependency):
             counts = False
             wait = max(wait, timedelta(seconds=min(policy.cap_s, OVER_BUDGET_DELAY_S) * (0.5 + self.random() / 2)))
         return Retry(due_in=wait, keep_attempt=counts, unknown=_may_have_happened(error), reason=_describe(error))

@@ -11,7 +11,8 @@ from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.outside import Answer, PaymentDeclined, Refused
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.job_dependencies import dependency_of
+from orderwright.domain.process.jobs import Job, JobKey, Step
 
 CALL_OUTCOMES = ("ok", "declined", "rate_limited", "unavailable", "unknown", "error")
 JOB_OUTCOMES = ("completed", "waiting", "retry", "dead_letter")
@@ -22,7 +23,7 @@ Send = Callable[[], Answer | Exception]
 class WorkerMetrics(Protocol):
     def record_commit(self, results: Sequence[AdvanceResult], elapsed_s: float) -> None: ...
 
-    def record_call(self, step: Step, outcome: str, elapsed_s: float) -> None: ...
+    def record_call(self, service: str, step: Step, outcome: str, elapsed_s: float) -> None: ...
 
     def export_limits(self, limits: Callable[[], Mapping[str, int]]) -> None: ...
 
@@ -46,10 +47,10 @@ class Telemetry:
             if recorder:
                 recorder.record_commit(results, elapsed_s)
 
-    def record_call(self, step: Step, response: Answer | Exception, elapsed_s: float) -> None:
+    def record_call(self, job: Job, response: Answer | Exception, elapsed_s: float) -> None:
         """Record a call that finished or was abandoned."""
         if self.metrics:
-            self.metrics.record_call(step, call_outcome(response), elapsed_s)
+            self.metrics.record_call(dependency_of(job), job.key.step, call_outcome(response), elapsed_s)
 
     def trace_call(self, call: Call, send: Send) -> Answer | Exception:
         """Run `send` in the order's trace. Without a tracer, the submitter's `traceparent` is forwarded unchanged."""

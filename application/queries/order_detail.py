@@ -20,9 +20,9 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.order_problems import Item, order_items
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine
 
@@ -137,7 +137,7 @@ class OrderDetailQuery:
     def _status(
         self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool
     ) -> BlockingReason:
-        services = {job.parked_on or DEPENDENCY.get(job.key.step, "") for job in jobs if job.state == "ready"} - {""}
+        services = {job.parked_on or dependency_of(job) for job in jobs if job.state == "ready"} - {""}
         breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
         lease_owner = next((job.holder for job in jobs if job.state == "running" and job.holder), None)
         worker = self.diagnosis.holder(lease_owner) if lease_owner else ""

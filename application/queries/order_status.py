@@ -9,8 +9,8 @@ from orderwright.application.breakers.model import State
 from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
+from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.operator_actions import BreakerView
@@ -119,7 +119,7 @@ def _blocked_by_breaker(
 ) -> BlockingReason | None:
     """Report a job blocked by a circuit breaker, whether a worker has postponed it or it is still unclaimed."""
     for job in jobs:
-        service = DEPENDENCY.get(job.key.step, "") if job.due_at <= now else ""
+        service = dependency_of(job) if job.due_at <= now else ""
         breaker = breakers.get(job.parked_on or service)
         if breaker is not None and breaker.state is not State.CLOSED:
             service = SERVICES.get(breaker.dependency, breaker.dependency)

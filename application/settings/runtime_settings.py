@@ -17,8 +17,8 @@ from pydantic_core import PydanticCustomError
 from orderwright.application.ports.settings_store import Revision, Value
 from orderwright.application.settings.startup_settings import ALIASES, RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 OVERRIDABLE = (
     "attempts",
@@ -37,7 +37,7 @@ DELAYS_AND_CAPS = (("backoff_s", "backoff_cap_s"), ("breaker_open_s", "breaker_o
 
 
 def _validate_service(name: str) -> str:
-    services = sorted(set(DEPENDENCY.values()))
+    services = BUILT_IN_DEPENDENCIES
     if name not in services:
         raise PydanticCustomError(
             "unknown", "unknown external service; use one of {services}", {"services": ", ".join(services)}

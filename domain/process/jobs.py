@@ -56,10 +56,15 @@ class JobKey(NamedTuple):
 
 
 class DesiredJob(NamedTuple):
-    """A job that should be in the job queue. If `due` is None, it is due immediately."""
+    """A job that should be in the job queue. If `due` is None, it is due immediately.
+
+    `dependency` replaces the step's external service with a named one (see `job_dependencies.py`). The job queue stores
+    it once, so it must not change for a key.
+    """
 
     key: JobKey
     due: datetime | None = None
+    dependency: str = ""
 
 
 class Job(NamedTuple):
@@ -74,6 +79,7 @@ class Job(NamedTuple):
     epoch: int
     crashes: int = 0
     failing_since: datetime | None = None
+    dependency: str = ""
 
 
 # --- records for inspecting the job queue, identical for every storage adapter ---
@@ -96,10 +102,14 @@ class JobRow(NamedTuple):
     last_error: str | None
     crashes: int = 0
     parked_on: str | None = None
+    dependency: str = ""
 
 
 class StepQueueStats(NamedTuple):
-    """Job queue counts for one step. `oldest_due_s` is how long the oldest due job has waited, in seconds."""
+    """Job queue counts for one step. `oldest_due_s` is how long the oldest due job has waited, in seconds.
+
+    If jobs name their dependency, `waits` holds that time for each value of the field.
+    """
 
     step: Step
     due: int
@@ -107,6 +117,11 @@ class StepQueueStats(NamedTuple):
     later: int
     dead: int
     oldest_due_s: float
+    waits: tuple[tuple[str, float], ...] = ()
+
+    def waits_by_service(self, default: str) -> dict[str, float]:
+        """Return the wait of each service's oldest due job. `default` is the service of the jobs that name none."""
+        return {name or default: wait_s for name, wait_s in self.waits or (("", self.oldest_due_s),)}
 
 
 class DeadLetter(NamedTuple):

@@ -249,12 +249,20 @@ class BreakerFactory:
         """Create the operator interface to the breakers, using the current live thresholds."""
         limits = breaker_limits(self._live.current().settings)
         return BreakerControl(
-            self._breaker_store(), limits, process=default_name("cli"), exclude_outage_time=self._exclude_outage_time
+            self._breaker_store(),
+            limits,
+            process=default_name("cli"),
+            exclude_outage_time=self._exclude_outage_time,
+            named=self._named_dependencies(),
         )
 
     def call_rates(self) -> CallRates:
         """Return the store of the remaining rate limit budget of each service."""
         return PostgresCallRates(self._database())
+
+    def _named_dependencies(self) -> list[str]:
+        """Return the dependencies that the settings add to the built-in ones."""
+        return []
 
     def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
         """Delegate to the event store, which is opened lazily because this is rarely needed."""

@@ -33,9 +33,7 @@ HISTORY_COLUMNS = ["at", "dependency", "before", "after", "why", "who", "process
 UNIT_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 MAX_DURATION = timedelta(days=365)
 
-Name = Annotated[
-    str, typer.Argument(metavar="NAME", help="external service: risk, payment, carrier, warehouse or mail")
-]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="external service, as shown by `breakers list`")]
 Duration = Annotated[
     str | None,
     typer.Option(

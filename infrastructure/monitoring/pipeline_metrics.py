@@ -85,7 +85,11 @@ def _jobs(state: PipelineState) -> Iterator[Metric]:
         for step, row in queues.items()
         for name, count in (("due", row.due), ("running", row.running), ("scheduled", row.later), ("dead", row.dead))
     ]
-    ages = [(step, DEPENDENCY.get(step, "none"), row.oldest_due_s) for step, row in queues.items()]
+    ages = [
+        (step, service, wait_s)
+        for step, row in queues.items()
+        for service, wait_s in row.waits_by_service(DEPENDENCY.get(step, "none")).items()
+    ]
     paused = [(step, step in state.paused) for step in Step]
     yield _gauge("jobs", "Jobs in the queue.", "step state", counts)
     yield _gauge("oldest_due_job_age_seconds", "How long the oldest due job has waited.", "step service", ages)

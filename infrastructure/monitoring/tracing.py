@@ -26,8 +26,8 @@ from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.application.engine.telemetry import Send, call_outcome, job_outcomes
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import Answer
+from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobKey
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 FLUSH_TIMEOUT_S = 3.0
 _PROPAGATOR = TraceContextTextMapPropagator()
@@ -67,7 +67,7 @@ class OtlpTracer:
     def trace_call(self, call: Call, send: Send) -> Answer | Exception:
         """Run `send` in a client span. The span is current only in this thread or greenlet."""
         key = call.run.key
-        service = DEPENDENCY[key.step]
+        service = dependency_of(call.run)
         with self._tracer.start_as_current_span(
             f"{service} {key.step}",
             _context(call.traceparent),

@@ -1,7 +1,7 @@
 """Prometheus metrics for one worker: the jobs it runs, the events it stores and its calls to external services.
 
-At startup, the worker creates all of its time series and sets them to zero. The number of series therefore never grows.
-Without the initial zero, Prometheus's `rate()` function would miss a counter's first increment.
+At startup, the worker creates its time series and sets them to zero. Without the initial zero, Prometheus's `rate()`
+function would miss a counter's first increment. The series of a named dependency start with its first call.
 """
 
 import collections
@@ -13,6 +13,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from orderwright.application.engine.order_runner import AdvanceResult
 from orderwright.application.engine.telemetry import CALL_OUTCOMES, JOB_OUTCOMES, job_outcomes
 from orderwright.domain.event_types import EVENT_TYPES
+from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
@@ -31,24 +32,26 @@ class PrometheusWorkerMetrics:
 
         jobs = counter("job_attempts_total", "Job attempts that this worker committed.", "step", "outcome")
         events = counter("events_total", "Events that this worker stored.", "type")
-        calls = counter("calls_total", "Calls to external services.", "service", "step", "outcome")
-        durations = histogram("call_duration_seconds", "Duration of calls to external services.", "service", "step")
+        self._calls = counter("calls_total", "Calls to external services.", "service", "step", "outcome")
+        self._durations = histogram(
+            "call_duration_seconds", "Duration of calls to external services.", "service", "step"
+        )
         self._batches = histogram("batch_duration_seconds", "Time to load, process and commit a batch of orders.")
         self._limits = Gauge(
             "orderwright_concurrency_limit", "Maximum concurrent calls of this worker.", ["service"], registry=registry
         )
-        self._finished_calls: collections.deque[tuple[Step, str, float]] = collections.deque()
+        self._finished_calls: collections.deque[tuple[str, Step, str, float]] = collections.deque()
         self._jobs = {(step, outcome): jobs.labels(step, outcome) for step in Step for outcome in JOB_OUTCOMES}
         self._events = {kind: events.labels(name) for name, kind in EVENT_TYPES.items()}
-        self._durations = {step: durations.labels(service, step) for step, service in DEPENDENCY.items()}
-        self._calls = {
-            (step, outcome): calls.labels(service, step, outcome)
-            for step, service in DEPENDENCY.items()
-            for outcome in CALL_OUTCOMES
-        }
+        self._read_limits: Callable[[], Mapping[str, int]] = dict
+        self._call_series: dict[tuple[str, Step], tuple[Histogram, dict[str, Counter]]] = {}
+        for step, service in DEPENDENCY.items():
+            if service in BUILT_IN_DEPENDENCIES:
+                self._series(service, step)
 
     def export_limits(self, limits: Callable[[], Mapping[str, int]]) -> None:
         """Read the concurrency limit of each service during every scrape."""
+        self._read_limits = limits
         for service in limits():
             self._limits.labels(service).set_function(partial(lambda name: limits()[name], service))
 
@@ -63,13 +66,21 @@ class PrometheusWorkerMetrics:
         for kind, count in collections.Counter(events).items():
             self._events[kind].inc(count)
 
-    def record_call(self, step: Step, outcome: str, elapsed_s: float) -> None:
+    def record_call(self, service: str, step: Step, outcome: str, elapsed_s: float) -> None:
         """Buffer the call until the commit of its response. Updating the metrics in bulk costs much less CPU time."""
-        self._finished_calls.append((step, outcome, elapsed_s))
+        self._finished_calls.append((service, step, outcome, elapsed_s))
 
     def _flush_calls(self) -> None:
         calls = [self._finished_calls.popleft() for _ in range(len(self._finished_calls))]
-        for labels, count in collections.Counter([call[:2] for call in calls]).items():
-            self._calls[labels].inc(count)
-        for step, _, elapsed_s in calls:
-            self._durations[step].observe(elapsed_s)
+        for (service, step, outcome), count in collections.Counter([call[:3] for call in calls]).items():
+            self._series(service, step)[1][outcome].inc(count)
+        for service, step, _, elapsed_s in calls:
+            self._call_series[service, step][0].observe(elapsed_s)
+
+    def _series(self, service: str, step: Step) -> tuple[Histogram, dict[str, Counter]]:
+        """Return the duration histogram and the counters by outcome, creating them on first use."""
+        if (service, step) not in self._call_series:
+            counters = {outcome: self._calls.labels(service, step, outcome) for outcome in CALL_OUTCOMES}
+            self._call_series[service, step] = self._durations.labels(service, step), counters
+            self.export_limits(self._read_limits)
+        return self._call_series[service, step]

@@ -13,6 +13,7 @@ from orderwright.application.breakers.model import Breaker, Changed, Permit, Sta
 from orderwright.application.breakers.outliers import FailingOrder
 from orderwright.domain.process.jobs import Step
 from orderwright.infrastructure.postgres.database import Database, transaction
+from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("breakers")
@@ -79,7 +80,7 @@ class PostgresBreakers:
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         with self._database.connection() as connection:
-            row = connection.execute(_SQL["waiting"], {"steps": list(steps), "limit": limit}).fetchone()
+            row = connection.execute(_SQL["waiting"], {**filter_arguments(steps), "limit": limit}).fetchone()
         return int(row[0]) if row else 0
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:

@@ -76,14 +76,14 @@ _COLUMNS = {
     "c": ("unit", "stream", "expected"),
     "e": ("unit", "stream", "version", "type", "schema", "data"),
     "s": ("unit", "order", "step", "part", "ordinal", "epoch", "state", "due", "keep", "error", "park"),
-    "w": ("unit", "order", "step", "part", "ordinal", "due", "carried"),
+    "w": ("unit", "order", "step", "part", "ordinal", "due", "carried", "dependency"),
     "d": ("unit", "order", "step", "part", "ordinal"),
     "v": ("unit", "order", "step", "part", "ordinal"),
     "n": ("unit", "order"),
 }
 _ARRAY_TYPES: dict[str, type[list[Any]]] = {
     **dict.fromkeys(("group", "unit", "expected", "version", "schema", "part", "ordinal"), Integers),
-    **dict.fromkeys(("meta", "stream", "type", "data", "order", "step", "state", "error", "park"), Texts),
+    **dict.fromkeys(("meta", "stream", "type", "data", "order", "step", "state", "error", "park", "dependency"), Texts),
 }
 
 
@@ -189,7 +189,7 @@ class AppendCall:
         for desired in request.new_jobs:
             key = desired.key
             carried = key in request.carried
-            self._tables["w"].append((index, key.order_id, key.step, key.part, key.ordinal, desired.due, carried))
+            self._tables["w"].append((index, *key, desired.due, carried, desired.dependency))
         for key in request.dropped:
             self._tables["d"].append((index, *key))
         for key in request.revived:

@@ -1,6 +1,6 @@
 """Read-only queries that check the health of the database and the job queue, for example for `orderwright doctor`."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from orderwright.application.ports.health_queries import (
@@ -16,6 +16,7 @@ from orderwright.application.projections.order_stages import STAGES
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.grants import TABLES
+from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
 
@@ -45,9 +46,9 @@ class HealthQueries:
         with translate_errors(), connect(self._dsn, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
-    def job_counts(self, *, blocked_steps: Iterable[Step] = ()) -> JobCounts:
-        """Return job queue counts. Jobs of the given paused steps are counted but do not affect `oldest_due_s`."""
-        return JobCounts(*self._fetch_one("job_counts", {"blocked_steps": list(blocked_steps)}))
+    def job_counts(self, unblocked: Sequence[Step] = tuple(Step)) -> JobCounts:
+        """Return job queue counts. Only the jobs that `unblocked` selects affect `oldest_due_s`."""
+        return JobCounts(*self._fetch_one("job_counts", filter_arguments(unblocked)))
 
     def unplanned(self) -> AllocationBacklog:
         """Return the backlog and progress of fulfillment planning."""

@@ -15,6 +15,7 @@ from psycopg.types.json import Jsonb
 from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
+from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
@@ -39,7 +40,7 @@ class PostgresJobQueue:
         self._liveness_locks: dict[int, LivenessLock] = {}
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
-        return self._claim("claim", {"orders": list(order_ids), "steps": list(steps), "holder": holder.id})
+        return self._claim("claim", {"orders": list(order_ids), **filter_arguments(steps), "holder": holder.id})
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         return self._claim_due(limit, steps, holder, timedelta(0))
@@ -48,26 +49,26 @@ class PostgresJobQueue:
         return self._claim_due(limit, steps, holder, WAKEUP_INTERVAL)
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
-        return next(iter(self._claim("claim_suspect", {"steps": list(steps), "holder": holder.id})), None)
+        return next(iter(self._claim("claim_suspect", {**filter_arguments(steps), "holder": holder.id})), None)
 
     def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
-        [(waiting,)] = self._rows("has_overdue_suspects", {"steps": list(steps), "min_wait": min_wait})
+        [(waiting,)] = self._rows("has_overdue_suspects", {**filter_arguments(steps), "min_wait": min_wait})
         return bool(waiting)
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
         with self._database.connection() as connection:
-            return connection.execute(_SQL["restore_attempts"], {"steps": list(steps), "since": since}).rowcount
+            return connection.execute(_SQL["restore_attempts"], {**filter_arguments(steps), "since": since}).rowcount
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         with self._database.connection() as connection:
             return connection.execute(
-                _SQL["exclude_outage_time"], {"steps": list(steps), "began": began, "ended": ended}
+                _SQL["exclude_outage_time"], {**filter_arguments(steps), "began": began, "ended": ended}
             ).rowcount
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
-        arguments: dict[str, Any] = {"limit": limit, "steps": list(steps)}
+        arguments: dict[str, Any] = {"limit": limit, **filter_arguments(steps)}
         if partition_set is None:
             rows = self._rows("wake", arguments)
         else:
@@ -157,8 +158,8 @@ class PostgresJobQueue:
 
     def by_step(self) -> list[StepQueueStats]:
         """Return job counts per step, in pipeline order."""
-        counts = {Step(row[0]): StepQueueStats(Step(row[0]), *row[1:]) for row in self._rows("by_step", {})}
-        return [counts[step] for step in Step if step in counts]
+        rows = self._rows("by_step", {})
+        return [_stats(step, own) for step in Step if (own := [row[1:] for row in rows if row[0] == step])]
 
     def dead_letters(self) -> list[DeadLetter]:
         """Return all dead letters, oldest first."""
@@ -166,8 +167,8 @@ class PostgresJobQueue:
 
     def enqueue_missing(self, desired: Iterable[DesiredJob]) -> int:
         """Enqueue the jobs that are missing from the queue. Return the number inserted."""
-        rows = [(job.key.order_id, job.key.step, job.key.part, job.key.ordinal, job.due) for job in desired]
-        names = ("orders", "steps", "parts", "ordinals", "dues")
+        rows = [(*job.key, job.due, job.dependency) for job in desired]
+        names = ("orders", "steps", "parts", "ordinals", "dues", "dependencies")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
         with self._database.connection() as connection:
             return connection.execute(_SQL["insert_missing"], arguments).rowcount
@@ -180,18 +181,31 @@ class PostgresJobQueue:
             return connection.execute(_SQL["requeue_orphans"], {"holders": dead_owners}).rowcount
 
     def _claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta) -> list[Job]:
-        arguments = {"limit": limit, "steps": list(steps), "holder": holder.id, "ahead": ahead}
+        arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": ahead}
         return self._claim("claim_due", arguments)
 
     def _claim(self, name: str, arguments: dict[str, Any]) -> list[Job]:
         rows = self._rows(name, arguments)
         if rows:
-            self._sync_clock(rows[0][8])
-        return [Job(_key(row[:4]), *row[4:8]) for row in rows]
+            self._sync_clock(rows[0][9])
+        return [Job(_key(row[:4]), *row[4:9]) for row in rows]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         with self._database.connection() as connection:
             return connection.execute(_SQL[name], arguments).fetchall()
+
+
+def filter_arguments(steps: Sequence[Step]) -> dict[str, Any]:
+    """Return the query parameters that select the jobs of these steps, which may be a `JobFilter`."""
+    selected = JobFilter.of(steps)
+    return {"steps": list(selected), "only": selected.only, "excluded": [str(name) for name in selected.excluded]}
+
+
+def _stats(step: Step, rows: Sequence[tuple[Any, ...]]) -> StepQueueStats:
+    """Add up a step's counts, which have one row per dependency."""
+    names, due, running, later, dead, waits = zip(*rows, strict=True)
+    by_name = tuple(zip(names, waits, strict=True)) if any(names) else ()
+    return StepQueueStats(step, sum(due), sum(running), sum(later), sum(dead), max(waits), by_name)
 
 
 def _key(columns: Sequence[Any]) -> JobKey:

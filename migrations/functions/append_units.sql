@@ -28,7 +28,8 @@ CREATE OR REPLACE FUNCTION append_units(
     d_unit integer[], d_order text[], d_step text[], d_part integer[], d_ordinal integer[],
     v_unit integer[], v_order text[], v_step text[], v_part integer[], v_ordinal integer[],
     n_unit integer[], n_order text[],
-    by_holder integer, by_epoch bigint
+    by_holder integer, by_epoch bigint,
+    w_dependency text[] DEFAULT '{}' -- last and optional, because the clients of earlier releases omit it
 ) RETURNS TABLE (unit integer, outcome text, stream text, expected integer, current integer, at timestamptz)
 LANGUAGE plpgsql SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off SET jit = off
 SET plan_cache_mode = force_generic_plan AS $$
@@ -112,7 +113,7 @@ BEGIN
         good, s_unit, s_order, s_step, s_part, s_ordinal, s_state, s_due, s_keep, s_error, s_park,
         w_unit, w_order, w_step, w_part, w_ordinal, w_due, w_carried,
         d_unit, d_order, d_step, d_part, d_ordinal, v_unit, v_order, v_step, v_part, v_ordinal, n_unit, n_order,
-        by_holder, by_epoch);
+        by_holder, by_epoch, w_dependency);
 
     RETURN QUERY SELECT -1, '', '', 0, 0, clock_timestamp();
 END $$;

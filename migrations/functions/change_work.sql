@@ -10,7 +10,7 @@ CREATE OR REPLACE FUNCTION change_work(
     d_unit integer[], d_order text[], d_step text[], d_part integer[], d_ordinal integer[],
     v_unit integer[], v_order text[], v_step text[], v_part integer[], v_ordinal integer[],
     n_unit integer[], n_order text[],
-    by_holder integer, by_epoch bigint
+    by_holder integer, by_epoch bigint, w_dependency text[]
 ) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     t timestamptz := clock_timestamp();
@@ -71,7 +71,8 @@ BEGIN
     END IF;
 
     IF cardinality(w_unit) > 0 THEN
-        INSERT INTO step_runs (order_id, step, part, ordinal, state, attempts, holder, epoch, due_at, wake_at, first_tried_at)
+        INSERT INTO step_runs (
+            order_id, step, part, ordinal, state, attempts, holder, epoch, due_at, wake_at, first_tried_at, dependency)
         SELECT w.order_id, w.step, w.part, w.ordinal,
             CASE WHEN w.carried THEN 'running' ELSE 'ready' END,
             CASE WHEN w.carried THEN 1 ELSE 0 END,
@@ -79,9 +80,10 @@ BEGIN
             CASE WHEN w.carried THEN by_epoch END,
             coalesce(w.due, t),
             coalesce(w.due, t + interval '5 s'),
-            CASE WHEN w.carried THEN t END
-        FROM unnest(w_unit, w_order, w_step, w_part, w_ordinal, w_due, w_carried)
-            AS w(unit, order_id, step, part, ordinal, due, carried)
+            CASE WHEN w.carried THEN t END,
+            coalesce(w.dependency, '')
+        FROM unnest(w_unit, w_order, w_step, w_part, w_ordinal, w_due, w_carried, w_dependency)
+            AS w(unit, order_id, step, part, ordinal, due, carried, dependency)
         WHERE good IS NULL OR w.unit = ANY (good)
         ON CONFLICT DO NOTHING;
     END IF;

@@ -3,9 +3,11 @@
 -- Looks up each order separately and avoids `state = 'ready'`, so that the planner cannot choose to scan all ready runs
 -- (see append_units).
 
-CREATE OR REPLACE FUNCTION claim_runs(orders text[], steps text[], by_holder integer) RETURNS TABLE (
+CREATE OR REPLACE FUNCTION claim_runs(
+    orders text[], steps text[], only_dependency text, excluded text[], by_holder integer
+) RETURNS TABLE (
     order_id text, step text, part integer, ordinal integer, attempts integer, epoch bigint, crashes integer,
-    failing_since timestamptz, at timestamptz
+    failing_since timestamptz, dependency text, at timestamptz
 ) LANGUAGE plpgsql SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -17,6 +19,7 @@ BEGIN
             SELECT r.order_id, r.step, r.part, r.ordinal
             FROM step_runs r
             WHERE r.order_id = o.id AND r.step = ANY (steps)
+              AND job_is_selected(r.step, r.dependency, only_dependency, excluded)
               AND r.state NOT IN ('running', 'dead') AND r.crashes < 2 AND r.due_at <= clock_timestamp()
             FOR UPDATE SKIP LOCKED
         ) AS w
@@ -26,5 +29,6 @@ BEGIN
         first_tried_at = coalesce(r.first_tried_at, clock_timestamp()), parked_on = NULL, lost_by = NULL
     FROM due
     WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
-    RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], clock_timestamp();
+    RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
+        clock_timestamp();
 END $$;

@@ -11,6 +11,7 @@ import pytest
 
 from orderwright.application.ports.partition_hashing import PartitionSet, partition_of
 from orderwright.application.ports.store import LeaseOwner
+from orderwright.domain.process.job_dependencies import jobs_calling, jobs_not_calling
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from tests.contracts.store_helpers import (
     HOUR,
@@ -44,6 +45,20 @@ class WorkerFixtures:
 
 class ClaimingContract(WorkerFixtures):
     """Enqueueing and claiming runs."""
+
+    def test_jobs_of_one_step_are_selected_by_their_dependency(self, store: Store, holder: LeaseOwner) -> None:
+        names = ["", "warehouse:a", "warehouse:b", "warehouse:c"]
+        jobs = [DesiredJob(JobKey("o1", Step.PICK, part), None, name) for part, name in enumerate(names)]
+        store.append([queue_request(new_jobs=jobs[:3])])
+        store.enqueue_missing(jobs[3:])
+
+        others = store.claim(["o1"], jobs_not_calling({"warehouse", "warehouse:a", "warehouse:c"}), holder)
+        default = store.claim_oldest(9, jobs_calling("warehouse"), holder)
+        named = store.claim_oldest(9, jobs_calling("warehouse:c"), holder)
+        rest = store.claim(["o1"], [Step.PICK], holder)
+
+        claimed = [[job.dependency for job in found] for found in (others, default, named, rest)]
+        assert claimed == [["warehouse:b"], [""], ["warehouse:c"], ["warehouse:a"]]
 
     def test_claiming_a_job_counts_an_attempt(self, store: Store, holder: LeaseOwner) -> None:
         enqueue(store, run_key())

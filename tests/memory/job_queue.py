@@ -8,6 +8,7 @@ from itertools import count
 from orderwright.application.ports.dead_letters import dead_letter
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
+from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.job_table import JobTable
@@ -55,12 +56,12 @@ class MemoryJobQueue:
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
         with self._changes.atomic():
-            rows = [row for row in self._work.rows() if row.state != "dead" and row.key.step in steps]
+            rows = [row for row in self._work.rows() if row.state != "dead" and JobFilter.of(steps).matches(row)]
             return sum(self._work.restore_attempts(row, since) for row in rows)
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         with self._changes.atomic():
-            rows = [row for row in self._work.rows() if row.state != "dead" and row.key.step in steps]
+            rows = [row for row in self._work.rows() if row.state != "dead" and JobFilter.of(steps).matches(row)]
             return sum(self._work.exclude_outage_time(row, began, ended) for row in rows)
 
     def take_due_wakeups(

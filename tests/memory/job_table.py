@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from orderwright.application.ports.partition_hashing import PartitionSet, partition_of
 from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner
+from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.undo_log import UndoLog
@@ -85,7 +86,7 @@ class JobTable:
         runs = []
         for row in rows:
             failing_since = next(iter(self._failure_times.get(row.key, ())), None)
-            run = Job(row.key, row.attempts + 1, self._next_epoch(), row.crashes, failing_since)
+            run = Job(row.key, row.attempts + 1, self._next_epoch(), row.crashes, failing_since, row.dependency)
             self._record_first_attempt(row.key)
             self._set_crashed_owner(row.key, None)
             claimed = row._replace(state="running", attempts=run.attempts, holder=holder.id, epoch=run.epoch)
@@ -99,6 +100,7 @@ class JobTable:
             return False
         now = self._clock()
         row = JobRow(want.key, "ready", 0, want.due or now, want.due or now + grace, None, None, None)
+        row = row._replace(dependency=want.dependency)
         if owner is not None:
             self._record_first_attempt(want.key)
             row = row._replace(state="running", attempts=1, holder=owner.id, epoch=owner.epoch)
@@ -145,8 +147,8 @@ class JobTable:
         return True
 
     def _ready(self, rows: Iterable[JobRow], steps: Sequence[Step]) -> list[JobRow]:
-        now = self._clock()
-        return [row for row in rows if row.state == "ready" and row.due_at <= now and row.key.step in steps]
+        now, selected = self._clock(), JobFilter.of(steps)
+        return [row for row in rows if row.state == "ready" and row.due_at <= now and selected.matches(row)]
 
     def _settle(self, settled: JobDisposition) -> None:
         row = self._row(settled.key)

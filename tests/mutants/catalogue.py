@@ -104,7 +104,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
         Edit(
             JOB_QUEUE,
-            "return [Job(_key(row[:4]), *row[4:8]) for row in rows]",
+            "return [Job(_key(row[:4]), *row[4:9]) for row in rows]",
             "return [Job(_key(row[:4]), _tried(row[:4]), *row[5:8]) for row in rows]",
         ),
         Edit(

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
+from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
@@ -97,7 +98,7 @@ class World:
         """Count the due, unclaimed runs of these steps, up to `limit`."""
         now = self.database.time()
         rows = self.database.store._work.rows()
-        return min(limit, sum(r.state == "ready" and r.due_at <= now and r.key.step in steps for r in rows))
+        return min(limit, sum(r.state == "ready" and r.due_at <= now and JobFilter.of(steps).matches(r) for r in rows))
 
     def should_inject(self, kind: str) -> bool:
         """Decide whether to inject a fault of this kind now."""

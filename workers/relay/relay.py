@@ -17,7 +17,7 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers, steps_not_calling
+from orderwright.application.breakers.worker_interfaces import AllClosed, Breakers
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.concurrency.randomness import default_rng
@@ -27,6 +27,7 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
 from orderwright.application.ports.store import JobQueue
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
+from orderwright.domain.process.job_dependencies import JobFilter, jobs_not_calling
 from orderwright.domain.process.jobs import Step
 from orderwright.workers.relay.partition_assignment import Assignment, full_assignment
 
@@ -137,8 +138,10 @@ class Relay:
         self._breakers.refresh()
         if self._skip_standby_poll(assignment):
             return False
-        open_steps = steps_not_calling(frozenset(Step) - self._paused, self._breakers.limited())
-        eligible_steps = [step for step in Step if step in open_steps and not (self._busy and self._has_backlog(step))]
+        open_steps = jobs_not_calling(self._breakers.limited(), [step for step in Step if step not in self._paused])
+        eligible_steps = JobFilter(
+            (step for step in open_steps if not (self._busy and self._has_backlog(step))), excluded=open_steps.excluded
+        )
         due = self._store.take_due_wakeups(self._settings.limit, eligible_steps, partition_set=assignment.partitions)
         reach("after_wake_before_publish")
         self._send_wakeups(due)

@@ -5,7 +5,8 @@ worker unsubscribes from a step's queue in two cases:
 
 - An operator has paused the step.
 - A rate limit or circuit breaker restricts calls to the external service that the step uses. In this case, the worker
-  polls the database instead and claims only as many jobs as the restriction allows.
+  polls the database instead and claims only as many jobs as the restriction allows. It stays subscribed if
+  other jobs of the step can call another service, as with several warehouse services.
 """
 
 from collections.abc import Callable, Iterable

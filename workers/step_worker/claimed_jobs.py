@@ -12,8 +12,8 @@ from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.outside import Answer
+from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import Job, JobKey
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class ClaimedJobs:
@@ -35,8 +35,8 @@ class ClaimedJobs:
 
     def hold(self, job: Job) -> None:
         """Track a claimed job."""
-        dependency = DEPENDENCY.get(job.key.step)
-        if dependency is not None and job.key not in self.held:
+        dependency = dependency_of(job)
+        if dependency and job.key not in self.held:
             self.jobs_by_service[dependency] += 1
         self.held[job.key] = job
 
@@ -70,8 +70,7 @@ class ClaimedJobs:
     def finish(self, keys: Iterable[JobKey]) -> None:
         """Stop tracking these jobs."""
         for key in keys:
-            dependency = DEPENDENCY.get(key.step)
-            if self.held.pop(key, None) is not None and dependency is not None:
+            if (job := self.held.pop(key, None)) is not None and (dependency := dependency_of(job)):
                 self.jobs_by_service[dependency] -= 1
 
     def drop(self, order_id: str) -> list[Job]:

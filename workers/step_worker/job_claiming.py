@@ -14,11 +14,11 @@ rate limit or circuit breaker restricts a service, the worker claims only the pe
 from collections import Counter, deque
 from collections.abc import Callable, Mapping, Sequence
 
-from orderwright.application.breakers.worker_interfaces import steps_calling, steps_not_calling
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import Job, Step
+from orderwright.domain.process.job_dependencies import JobFilter, dependency_of, jobs_calling, jobs_not_calling
+from orderwright.domain.process.jobs import DesiredJob, Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
@@ -49,9 +49,9 @@ class Bulkhead:
         job_limits: Mapping[str, int] | None = None,
     ) -> None:
         self._job_limits = job_limits or {}
-        finishing = [job.key.step for order_inputs in inputs.values() for job in order_inputs.jobs()] if inputs else ()
+        finishing = [job for order_inputs in inputs.values() for job in order_inputs.jobs()] if inputs else ()
         self._jobs_by_service = dict(jobs.jobs_by_service)  # cheaper than a Counter; copied several times per iteration
-        for dependency in filter(None, map(DEPENDENCY.get, finishing)):
+        for dependency in filter(None, map(dependency_of, finishing)):
             self._jobs_by_service[dependency] = self._jobs_by_service.get(dependency, 0) - 1
         self.free = max(0, capacity - len(jobs) + len(finishing))
         self.rejected: set[str] = set()
@@ -73,9 +73,9 @@ class Bulkhead:
             return self.free
         return max(0, min(self.free, self._job_limits[dependency] - self._jobs_by_service.get(dependency, 0)))
 
-    def take(self, step: Step) -> bool:
+    def take(self, step: Step, named: str = "") -> bool:
         """Reserve a slot for a job of this step, or return False. Steps without an external call need no slot."""
-        dependency = DEPENDENCY.get(step)
+        dependency = named or DEPENDENCY.get(step)
         if dependency is None:
             return True
         count = self._jobs_by_service.get(dependency, 0)
@@ -140,14 +140,15 @@ class Claims:
         return not self._poison_jobs.isolating
 
     def continuable_steps(self) -> frozenset[Step]:
-        """Return the steps that may start directly after the previous step, without a separate claim."""
-        return steps_not_calling(self._active_steps(), self._deps.grants.limited())
+        """Return the steps that have jobs which may start after the previous step or a wake-up, without a grant."""
+        return frozenset(jobs_not_calling(self._deps.grants.limited(), self._active_steps()))
 
-    def slot_allocator(self, inputs: dict[str, Inputs]) -> Callable[[Step], bool]:
+    def slot_allocator(self, inputs: dict[str, Inputs]) -> Callable[[DesiredJob], bool]:
         """Return a function that reserves slots for the jobs that follow these inputs."""
         bulkhead = self._bulkhead(inputs)
         bulkhead.rejected = self._saturated
-        return bulkhead.take
+        limited = self._deps.grants.limited()
+        return lambda job: dependency_of(job) not in limited and bulkhead.take(job.key.step, job.dependency)
 
     def _bulkhead(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
         return Bulkhead(self._in_flight, self._settings.in_flight, inputs, self._deps.job_limits())
@@ -163,11 +164,11 @@ class Claims:
         """Return this worker's steps that are not paused."""
         return self._settings.steps - self._settings.paused
 
-    def _claimable_steps(self) -> list[Step]:
-        """Return the steps that have capacity and need no grant."""
+    def _claimable_steps(self) -> JobFilter:
+        """Select the jobs that have capacity and need no grant."""
         full = self._bulkhead().full()
         self._saturated |= full
-        return sorted(steps_not_calling(self._active_steps(), self._deps.grants.limited() | full))
+        return jobs_not_calling(self._deps.grants.limited() | full, sorted(self._active_steps()))
 
     def _ack_stale_wakeups(self) -> None:
         """Acknowledge wake-ups that have waited too long for capacity."""
@@ -231,7 +232,7 @@ class Claims:
         """
         now, grants = self._deps.clock(), self._deps.grants
         for dependency in sorted(grants.limited()):
-            steps = steps_calling(dependency, self._active_steps())
+            steps = jobs_calling(dependency, self._active_steps())
             limit = 0 if self._deps.has_backlog(dependency) else self._claim_limit()
             if self._poison_jobs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
@@ -251,7 +252,7 @@ class Claims:
         """
         claimed, first = 0, self._next_step_index[dependency]
         for index in range(first, first + len(steps)):
-            found = self._claim_oldest(granted - claimed, [steps[index % len(steps)]])
+            found = self._claim_oldest(granted - claimed, jobs_calling(dependency, [steps[index % len(steps)]]))
             if found:
                 self._next_step_index[dependency] = (index + 1) % len(steps)
             claimed += found
@@ -264,7 +265,7 @@ class Claims:
             if not bulkhead.has_spare_capacity(dependency):
                 continue
             limit = min(self._claim_limit(), bulkhead.free_for(dependency))
-            if self._claim_oldest(limit, steps_calling(dependency, self._active_steps())) < limit:
+            if self._claim_oldest(limit, jobs_calling(dependency, self._active_steps())) < limit:
                 self._saturated.discard(dependency)
 
     def _claim_oldest(self, limit: int, steps: Sequence[Step]) -> int:

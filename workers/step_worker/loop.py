@@ -30,8 +30,8 @@ from orderwright.application.engine.order_runner import AdvanceResult, Inputs, R
 from orderwright.application.engine.retry import RetryDecider, is_unexpected
 from orderwright.application.ports.store import AppendResult
 from orderwright.domain.errors import StoreUnavailable, Transient
+from orderwright.domain.process.job_dependencies import dependency_of, jobs_not_calling
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.job_claiming import Claims
@@ -209,12 +209,9 @@ class WorkerLoop:
     def _send_wakeups(self, results: Iterable[AdvanceResult]) -> None:
         """Send wake-ups for follow-up jobs that this worker does not execute itself."""
         reach("before_announce")
-        limited = self._deps.grants.limited()
+        steps = set(jobs_not_calling(self._deps.grants.limited())) - self.settings.paused
         pairs = [pair for result in results for pair in result.wake_ups]
-        paused = self.settings.paused
-        self._deps.send_wakeups(
-            [pair for pair in pairs if pair[0] not in paused and DEPENDENCY.get(pair[0]) not in limited]
-        )
+        self._deps.send_wakeups([pair for pair in pairs if pair[0] in steps])
 
     def _on_committed(self, result: AdvanceResult) -> None:
         """Update in-memory state after a commit, and submit the resulting calls."""
@@ -229,7 +226,7 @@ class WorkerLoop:
         if not any(key in self.in_flight.held for key in result.order.desired_jobs):
             self.batch.evict([result.append_request.lock])
         for call in result.calls:
-            self._budget.record_call(DEPENDENCY[call.run.key.step])
+            self._budget.record_call(dependency_of(call.run))
             self._deps.calls.submit(call)
 
     def _log_failures(self, result: AdvanceResult) -> None:

@@ -26,8 +26,8 @@ from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
+from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, dependency_of
 from orderwright.domain.process.jobs import Job, Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.call_pools import (
     Caller,
     CallPool,
@@ -115,7 +115,8 @@ class CallDispatcher:
         self._checked_at = float("-inf")
         self._was_stuck = False
         self._scheduler = GreenletScheduler(fail) if cooperative_services else None
-        self._pools = {name: self._create_pool(name, cooperative_services) for name in sorted(set(DEPENDENCY.values()))}
+        self._cooperative_services = cooperative_services
+        self._pools = {name: self._create_pool(name) for name in BUILT_IN_DEPENDENCIES}
         self.resize(threads, adaptive=adaptive)
 
     def resize(self, threads: int, *, adaptive: bool = False) -> None:
@@ -126,14 +127,8 @@ class CallDispatcher:
         for control in self._controls.values():
             control.detach()
         self._controls = {}
-        for name, pool in self._pools.items():
-            ceiling = self._ceilings.get(name)
-            if adaptive and ceiling:
-                self._controls[name] = ConcurrencyControl(
-                    pool, self._clock, initial=threads, ceiling=ceiling, max_latency_s=self._max_latency_s
-                )
-            else:
-                pool.resize(min(threads, self._limit(pool).threads))
+        for pool in self._pools.values():
+            self._set_size(pool)
 
     def limits(self) -> dict[str, int]:
         """Return the current concurrency limit of each service. Thread-safe."""
@@ -164,7 +159,7 @@ class CallDispatcher:
     def submit(self, call: Call) -> None:
         """Submit a call to its service's pool. The response is passed to `deliver`."""
         if self._pool_size:
-            self._pools[DEPENDENCY[call.run.key.step]].put(self._queued_call(call))
+            self._pool(dependency_of(call.run)).put(self._queued_call(call))
         else:
             self._inline_queue.append(self._queued_call(call))
             self._execute_inline()
@@ -214,8 +209,25 @@ class CallDispatcher:
             self._execute(self._inline_queue.popleft(), Caller())
             self._inline_elapsed_s += self._clock() - started_at
 
-    def _create_pool(self, dependency: str, cooperative_services: frozenset[str]) -> CallPool:
-        if self._scheduler and dependency in cooperative_services:
+    def _pool(self, dependency: str) -> CallPool:
+        """Return a service's pool. Create that of a named dependency in a copy, because other threads iterate."""
+        if dependency not in self._pools:
+            self._pools = {**self._pools, dependency: self._create_pool(dependency)}
+            self._set_size(self._pools[dependency])
+        return self._pools[dependency]
+
+    def _set_size(self, pool: CallPool) -> None:
+        ceiling = self._ceilings.get(pool.dependency)
+        if self._is_adaptive and ceiling:
+            control = ConcurrencyControl(
+                pool, self._clock, initial=self._pool_size, ceiling=ceiling, max_latency_s=self._max_latency_s
+            )
+            self._controls = {**self._controls, pool.dependency: control}
+        else:
+            pool.resize(min(self._pool_size, self._limit(pool).threads))
+
+    def _create_pool(self, dependency: str) -> CallPool:
+        if self._scheduler and dependency in self._cooperative_services:
             return GreenletCallPool(dependency, self._caller_loop, self._scheduler)
         return ThreadCallPool(dependency, self._caller_loop)
 
@@ -241,7 +253,7 @@ class CallDispatcher:
 
     def _execute(self, queued: QueuedCall, caller: Caller) -> None:
         call, lease = queued.call, queued.lease
-        dependency = DEPENDENCY[call.run.key.step]
+        dependency = dependency_of(call.run)
         caller.begin(call, self._clock())
         try:
             self._admit(dependency, call, lease)
@@ -298,7 +310,7 @@ class CallDispatcher:
             error = response if isinstance(response, Exception) else None
             # A recovery check makes many requests, so its duration does not show that the service is slow.
             self._breakers.report(dependency, job, error, 0.0 if job.key.step is Step.RECOVER else elapsed_s)
-        self._telemetry.record_call(job.key.step, response, elapsed_s)
+        self._telemetry.record_call(job, response, elapsed_s)
         self._deliver(job, response)
 
     def _abandon(self, pool: CallPool, caller: Caller, now: float) -> None:

@@ -17,7 +17,7 @@ FROM append_units(
     %(d_unit)b::integer[], %(d_order)b::text[], %(d_step)b::text[], %(d_part)b::integer[], %(d_ordinal)b::integer[],
     %(v_unit)b::integer[], %(v_order)b::text[], %(v_step)b::text[], %(v_part)b::integer[], %(v_ordinal)b::integer[],
     %(n_unit)b::integer[], %(n_order)b::text[],
-    %(holder)s::integer, %(epoch)s::bigint)
+    %(holder)s::integer, %(epoch)s::bigint, %(w_dependency)b::text[])
 
 -- name: lock
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at

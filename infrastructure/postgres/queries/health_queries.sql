@@ -12,7 +12,8 @@ SELECT count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp(
     count(*) FILTER (WHERE r.state = 'running' AND NOT EXISTS (
         SELECT FROM holders h WHERE h.id = r.holder AND h.expires_at > clock_timestamp())),
     coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at) FILTER (
-        WHERE r.state = 'ready' AND r.due_at <= clock_timestamp() AND r.step <> ALL (%(blocked_steps)s::text[]))),
+        WHERE r.state = 'ready' AND r.due_at <= clock_timestamp() AND r.step = ANY (%(steps)b::text[])
+          AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[]))),
             0)::double precision,
     count(*) FILTER (WHERE r.state <> 'dead' AND starts_with(r.last_error, 'InsufficientFunds:'))
 FROM step_runs r

@@ -1,8 +1,8 @@
 -- The job queue: claims, wake-ups, orphaned jobs and lease owners.
 
 -- name: claim
-SELECT c.order_id, c.step, c.part, c.ordinal, c.attempts, c.epoch, c.crashes, c.failing_since, c.at
-FROM claim_runs(%(orders)b::text[], %(steps)b::text[], %(holder)s) AS c
+SELECT c.order_id, c.step, c.part, c.ordinal, c.attempts, c.epoch, c.crashes, c.failing_since, c.dependency, c.at
+FROM claim_runs(%(orders)b::text[], %(steps)b::text[], %(only)s, %(excluded)b::text[], %(holder)s) AS c
 
 -- name: claim_due
 -- `ahead` bounds the index scan: it is the furthest in the future that a due job's next wake-up can be.
@@ -11,6 +11,7 @@ WITH due AS (
     FROM step_runs r
     WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at <= clock_timestamp()
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
     ORDER BY r.wake_at
     LIMIT %(limit)s
     FOR UPDATE SKIP LOCKED
@@ -20,7 +21,8 @@ SET state = 'running', attempts = r.attempts + 1, holder = %(holder)s, epoch = n
     first_tried_at = coalesce(r.first_tried_at, clock_timestamp()), parked_on = NULL, lost_by = NULL
 FROM due
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
-RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], clock_timestamp()
+RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
+    clock_timestamp()
 
 -- name: wake
 -- Compares with the statement time, which the index can use, so jobs scheduled for later are not scanned.
@@ -29,6 +31,7 @@ WITH due AS (
     FROM step_runs r
     WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() AND r.due_at <= clock_timestamp()
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
     ORDER BY r.wake_at
     LIMIT %(limit)s
     FOR UPDATE SKIP LOCKED
@@ -50,6 +53,7 @@ WITH due AS (
       AND (r.wake_at <= clock_timestamp() - %(min_wait)s::interval
           OR partition_of(r.order_id, %(partitions)s) = ANY (%(mine)s::integer[]))
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
     ORDER BY r.wake_at
     LIMIT %(limit)s
     FOR UPDATE SKIP LOCKED
@@ -82,6 +86,7 @@ WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
     WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
     ORDER BY r.due_at
     LIMIT 1
     FOR UPDATE SKIP LOCKED
@@ -91,13 +96,15 @@ SET state = 'running', attempts = r.attempts + 1, holder = %(holder)s, epoch = n
     first_tried_at = coalesce(r.first_tried_at, clock_timestamp()), parked_on = NULL, lost_by = NULL
 FROM due
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
-RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], clock_timestamp()
+RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], r.dependency,
+    clock_timestamp()
 
 -- name: has_overdue_suspects
 SELECT EXISTS (
     SELECT FROM step_runs r
     WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() - %(min_wait)s::interval
-      AND r.step = ANY (%(steps)b::text[]))
+      AND r.step = ANY (%(steps)b::text[])
+      AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[]))
 
 -- name: restore_attempts
 UPDATE step_runs r
@@ -105,7 +112,9 @@ SET attempts = greatest(r.attempts - cardinality(r.failed_at) + cardinality(k.ke
 FROM (
     SELECT s.order_id, s.step, s.part, s.ordinal, ARRAY(SELECT f FROM unnest(s.failed_at) f WHERE f < %(since)s) AS kept
     FROM step_runs s
-    WHERE s.step = ANY (%(steps)b::text[]) AND s.state <> 'dead'
+    WHERE s.step = ANY (%(steps)b::text[])
+      AND job_is_selected(s.step, s.dependency, %(only)s, %(excluded)b::text[])
+      AND s.state <> 'dead'
       AND s.failed_at[cardinality(s.failed_at)] >= %(since)s
     FOR UPDATE SKIP LOCKED
 ) k
@@ -119,7 +128,9 @@ FROM (
         ARRAY(SELECT CASE WHEN f < %(began)s THEN f + (%(ended)s - %(began)s) ELSE f END FROM unnest(s.failed_at) f
         ORDER BY 1) AS moved
     FROM step_runs s
-    WHERE s.step = ANY (%(steps)b::text[]) AND s.state <> 'dead' AND s.failed_at[1] < %(began)s
+    WHERE s.step = ANY (%(steps)b::text[])
+      AND job_is_selected(s.step, s.dependency, %(only)s, %(excluded)b::text[])
+      AND s.state <> 'dead' AND s.failed_at[1] < %(began)s
     FOR UPDATE SKIP LOCKED
 ) k
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (k.order_id, k.step, k.part, k.ordinal)
@@ -206,18 +217,18 @@ WHERE h.expires_at < clock_timestamp() - interval '1 hour'
 
 -- name: runs
 SELECT r.order_id, r.step, r.part, r.ordinal, r.state, r.attempts, r.due_at, r.wake_at, r.holder, r.epoch, r.last_error,
-    r.crashes, r.parked_on
+    r.crashes, r.parked_on, r.dependency
 FROM step_runs r
 WHERE %(order)s::text IS NULL OR r.order_id = %(order)s
 ORDER BY r.order_id, r.due_at
 
 -- name: insert_missing
-INSERT INTO step_runs (order_id, step, part, ordinal, state, due_at, wake_at)
+INSERT INTO step_runs (order_id, step, part, ordinal, state, due_at, wake_at, dependency)
 SELECT w.order_id, w.step, w.part, w.ordinal, 'ready',
-    coalesce(w.due, clock_timestamp()), coalesce(w.due, clock_timestamp())
+    coalesce(w.due, clock_timestamp()), coalesce(w.due, clock_timestamp()), w.dependency
 FROM unnest(%(orders)b::text[], %(steps)b::text[], %(parts)b::integer[], %(ordinals)b::integer[],
-    %(dues)b::timestamptz[])
-    AS w(order_id, step, part, ordinal, due)
+    %(dues)b::timestamptz[], %(dependencies)b::text[])
+    AS w(order_id, step, part, ordinal, due, dependency)
 ON CONFLICT DO NOTHING
 
 -- name: dead_letters
@@ -227,11 +238,12 @@ FROM dead_letters d
 ORDER BY d.id
 
 -- name: by_step
-SELECT r.step, count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp()),
+SELECT r.step, r.dependency, count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp()),
     count(*) FILTER (WHERE r.state = 'running'),
     count(*) FILTER (WHERE r.state = 'ready' AND r.due_at > clock_timestamp()),
     count(*) FILTER (WHERE r.state = 'dead'),
     coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at) FILTER (
         WHERE r.state = 'ready' AND r.due_at <= clock_timestamp())), 0)::double precision
 FROM step_runs r
-GROUP BY r.step
+GROUP BY r.step, r.dependency
+ORDER BY r.dependency

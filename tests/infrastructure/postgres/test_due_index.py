@@ -23,7 +23,7 @@ PARTITION_ARGUMENTS = {"partitions": 4, "min_wait": timedelta(seconds=10)}
     ],
 )
 def test_index_scan_stops_at_the_current_time(module_database: str, query: str, more: dict[str, Any]) -> None:
-    arguments = {"limit": 10, "steps": list(Step), **more}
+    arguments = {"limit": 10, "steps": list(Step), "only": None, "excluded": [], **more}
     with psycopg.connect(module_database) as connection:
         connection.execute("SET enable_seqscan = off")
         plan = connection.execute(b"EXPLAIN " + _SQL[query], arguments).fetchall()

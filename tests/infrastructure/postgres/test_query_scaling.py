@@ -79,11 +79,24 @@ def complete_run(number: int) -> tuple[str, Mapping[str, Any]]:
 
 
 def claim(number: int) -> tuple[str, Mapping[str, Any]]:
-    return "claim", {"orders": [f"mine{number}"], "steps": list(Step), "holder": HOLDER.id}
+    return "claim", {
+        "orders": [f"mine{number}"],
+        "steps": list(Step),
+        "only": None,
+        "excluded": [],
+        "holder": HOLDER.id,
+    }
 
 
 def claim_due(_: int) -> tuple[str, Mapping[str, Any]]:
-    return "claim_due", {"limit": 1, "steps": list(Step), "holder": HOLDER.id, "ahead": timedelta(0)}
+    return "claim_due", {
+        "limit": 1,
+        "steps": list(Step),
+        "only": None,
+        "excluded": [],
+        "holder": HOLDER.id,
+        "ahead": timedelta(0),
+    }
 
 
 @pytest.mark.parametrize(
