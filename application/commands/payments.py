@@ -20,7 +20,7 @@ from orderwright.domain.process.steps import refunds, unpaid_parcels
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
 from orderwright.domain.process.steps.surplus_acceptance import accept_cancelled
 from orderwright.domain.process.surplus import cancelled_surplus
-from orderwright.domain.values import Money, Units, by_line
+from orderwright.domain.values import Money, by_line
 
 
 class Collection(StrEnum):
@@ -190,7 +190,7 @@ class ChangePaymentToken(OrderCommand):
         return changes
 
     def effect(self, change: Transition) -> Effect:
-        return Effect(captured=None if change.before.payment.open else _unpaid_amount(change.before))
+        return Effect() if change.before.payment.open else _charge_again(change.before)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         return earlier.after.order.payment_token == self.token
@@ -228,16 +228,15 @@ class CollectPayment(OrderCommand):
         return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
-        amount = _unpaid_amount(change.before)
-        units: tuple[Units, ...] = ()
-        if accepted := change.find(orders.AssignmentExtended):
-            before, after = value_handed_over(change.before), value_handed_over(change.after)
-            amount = Money(amount=after.amount - before.amount, currency=after.currency)
-            units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
+        if not (accepted := change.find(orders.AssignmentExtended)):
+            view = change.before
+            return _charge_again(view) if self.how is Collection.AGAIN else Effect(settled=_unpaid_amount(view))
+        before, after = value_handed_over(change.before), value_handed_over(change.after)
+        amount = Money(amount=after.amount - before.amount, currency=after.currency)
+        units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
+        # The cancellation released the authorization, so the gateway may decline a new one.
         return (
-            Effect(units=units, captured=amount)
-            if self.how is Collection.AGAIN
-            else Effect(units=units, settled=amount)
+            Effect(units=units, charged=amount) if self.how is Collection.AGAIN else Effect(units=units, settled=amount)
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
@@ -283,6 +282,13 @@ class SyncAfterWebhook(SyncPayment):
         if self.captured is not None and is_explained(view, self.payment, self.captured, closed=self.closed):
             return ()
         return on_payment(view, payments.RequestSync(reason=self.kind, at=context.now))
+
+
+def _charge_again(view: OrderView) -> Effect:
+    """Promise no capture for goods that left unplanned, because the payment method may allow no new authorization."""
+    if any(view.fulfillments[number].accepted for number in unpaid_parcels.unpaid_parcel_numbers(view)):
+        return Effect(charged=_unpaid_amount(view))
+    return Effect(captured=_unpaid_amount(view))
 
 
 def _unpaid_amount(view: OrderView) -> Money | None:

@@ -1,6 +1,6 @@
 """Query the pick list: the parcels that a warehouse has to ship, with contents, addresses and due times."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -17,7 +17,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.surplus import owed_surplus
-from orderwright.domain.values import Address
+from orderwright.domain.values import Address, Units
 
 if TYPE_CHECKING:
     from orderwright.domain.personal import Person
@@ -49,7 +49,7 @@ class PickListQuery:
     def waiting(
         self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False, ready: bool = False
     ) -> Iterator[PickListEntry]:
-        """Yield parcels, oldest first. Held and cancelled orders are skipped even if the read model lags.
+        """Yield parcels, oldest first. Those that must not ship are skipped even if workers or the read model lag.
 
         With `ready`, yield the parcels that customers can collect instead of those to pick.
         """
@@ -60,8 +60,8 @@ class PickListQuery:
             views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
             for order_id, number, _ in page:
                 view = views[order_id]
-                parcel, stopped = view.fulfillments[number], view.order.holds or view.order.cancelling
-                if parcel.picking and parcel.ready_for_pickup == ready and not stopped:
+                parcel = view.fulfillments[number]
+                if parcel.picking and parcel.ready_for_pickup == ready and not reason_not_to_ship(view, number):
                     yield pick_list_entry(view, number, keys)
                     limit -= 1
             after = (page[-1][2], page[-1][1])
@@ -101,7 +101,8 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
     return "the order is on hold" if view.order.holds else ""
 
 
-def pick_list_entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
+def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequence[Units] = ()) -> PickListEntry:
+    """Describe a parcel. `goods` defaults to its contents."""
     parcel, placed = view.fulfillments[number], view.order.placed
     assert placed is not None  # noqa: S101 - it has a parcel
     assert parcel.created is not None  # noqa: S101 - as above
@@ -112,7 +113,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor) -> PickListEn
         order_id=decode_id(view.order_id),
         parcel=number,
         warehouse=parcel.created.warehouse,
-        goods=[(units.line, decode_id(units.sku), names.get(units.line, ""), units.quantity) for units in parcel.units],
+        goods=[(u.line, decode_id(u.sku), names.get(u.line, ""), u.quantity) for u in goods or parcel.units],
         to=person.ship_to if person else None,
         service=str(placed.service),
         note=" ".join(filter(None, (person.note, person.gift_message))) if person else "",

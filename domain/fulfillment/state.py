@@ -150,7 +150,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
 
     def useless_label(self) -> str:
         """Return the tracking number of an unused label that should be refunded, or an empty string."""
-        if self.label_refund:
+        is_used = self.sent_anyway and self.sent and self.sent_report and self.sent_report.tracking == self.tracking
+        if self.label_refund or is_used:
             return ""
         return (self.stood_down and self.tracking) or self.spare
 
@@ -179,6 +180,11 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         if self.accepted and self.sent:
             return self.sent
         return add_units(self.units, self.sent) if self.handed_over else self.as_shipped().units
+
+    def reportable_units(self) -> tuple[Units, ...]:
+        """Return the units that a report of the shipment may name: the contents, and all that were removed."""
+        planned = () if self.stood_down or self.accepted else self.units
+        return add_units(planned, self.removed) or self.units
 
     def may_be_packed(self) -> bool:
         """Return whether staff may have packed the parcel. Unlike a warehouse service, they confirm no change."""

@@ -3,11 +3,13 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.values import Units, add_units
+from orderwright.domain.values import Units, add_units, subtract_units
 
 CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal")
 """The checks that a report of the shipped units answers."""
@@ -22,13 +24,19 @@ class Check(NamedTuple):
 
 
 def open_checks(view: OrderView, number: int) -> Iterator[Check]:
-    """Yield the parcel's checks that were neither answered nor dismissed."""
+    """Yield the parcel's checks that were neither answered nor dismissed.
+
+    If a report shows that questioned units did not leave, a count may still have missed them while they were packed.
+    """
     parcel = view.fulfillments[number]
+    sent = parcel.sent
     for index, request in enumerate(parcel.checks):
-        key = f"check-{number}-{index + 1}"
-        is_answered = request.cause in CONTENT_CAUSES and index < parcel.confirmed
-        if not (is_answered or key in view.process.dismissed):
-            yield Check(key, number, request)
+        key, remaining = f"check-{number}-{index + 1}", request
+        if request.cause in CONTENT_CAUSES and index < parcel.confirmed:
+            remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
+            sent = subtract_units(sent, request.units)
+        if remaining.units and key not in view.process.dismissed:
+            yield Check(key, number, remaining)
 
 
 def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
@@ -65,13 +73,13 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR
             return _shortage(number, units, parcel), _SHORTAGE_ACTION, dismiss
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
-            return problem, "Take the units out, then dismiss this item. If they have left, report them.", dismiss
+            return problem, _REMOVAL_ACTION, dismiss
         case "delay":
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", dismiss
         case "count":
-            problem = f"{units} were written off at {warehouse} while parcels such as {number} may have been packed"
-            return problem, "If that count missed packed parcels, correct it. Then dismiss this item.", dismiss
+            problem = f"A count at {warehouse} may have missed {units} in packed parcels, such as parcel {number}"
+            return problem, "If a write-off came from such a count, correct the stock. Then dismiss this item.", dismiss
         case "deduction":
             return (
                 f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong",
@@ -88,8 +96,12 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR
 
 
 _SHORTAGE_ACTION = (
-    "Look for the parcel. If it ships with these units, report it with `parcels shipped --line`, so that they do not "
-    "ship again. Otherwise, dismiss this item."
+    "Look for the parcel. If it ships with these units, report all units in it (orderwright parcels shipped --line), "
+    "so that they do not ship again. Otherwise, add any units that you unpack to the stock and dismiss this item."
+)
+_REMOVAL_ACTION = (
+    "Take the units out, and correct the stock if a count missed them. Then dismiss this item. If they have left, "
+    "report all units in the parcel (orderwright parcels shipped --line)."
 )
 
 

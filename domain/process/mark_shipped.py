@@ -19,7 +19,7 @@ from orderwright.domain.process.steps.context import (
 from orderwright.domain.process.steps.departures import record_shipped, require_parcel
 from orderwright.domain.process.steps.picking import units_in
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units, add_units, subtract_units
+from orderwright.domain.values import Units, subtract_units
 
 
 def report_shipment(  # noqa: PLR0913 - one argument per report field
@@ -37,12 +37,11 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     Raises `CommandRefused` if the report does not match the parcel.
     """
     parcel = require_parcel(view, number)
-    planned = () if parcel.stood_down or parcel.accepted else parcel.units
-    units = units_in(add_units(planned, parcel.removed) or parcel.units, units)
+    units = units_in(parcel.reportable_units(), units)
     changes: Changes = ()
     if parcel.has_left():
         _require_same_shipment(number, parcel, tracking, carrier, units)
-    elif units and (remaining := subtract_units(planned, units)):
+    elif units and not parcel.stood_down and (remaining := subtract_units(parcel.units, units)):
         changes = _split(view, number, remaining, context)
     shipped = record_shipped(
         after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
@@ -83,6 +82,12 @@ def _require_same_shipment(
             f"cannot record a partial shipment: all of parcel {number} is already recorded as shipped, for "
             "example because the carrier scanned its label. If units were left out of the parcel, refund or "
             "reship those units"
+        )
+    if parcel.sent_anyway and not parcel.sent and subtract_units(units, parcel.shipped_units()):
+        raise CommandRefused(
+            f"parcel {number} was recorded by an earlier version, which did not deduct its stock, so you cannot add "
+            "units to it; correct the stock instead",
+            field="lines",
         )
     if has_other_tracking(parcel, tracking, carrier):
         shown = parcel.as_shipped()

@@ -20,7 +20,7 @@ from orderwright.domain.process.payment_balance import balance, unexplained_exte
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.departures import UNKNOWN_CONTENTS
+from orderwright.domain.process.steps.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.surplus import cancelled_surplus, unbilled_surplus
 from orderwright.domain.returns import ReturnStatus
@@ -259,7 +259,7 @@ def _surplus(view: OrderView) -> Iterator[Item]:
             key=f"unbilled-{number}"
             + (f"-{by_line(parcel.sent).total()}" if parcel.sent != _first_sent(parcel) else ""),
             tag=f"shipped {cause}",
-            problem=f"Parcel {number} shipped {format_units(units)} {cause}, unpaid",
+            problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
             action=f"{action} If you counted these SKUs while the parcel was packed, count them again.",
             command=command,
         )
@@ -443,7 +443,11 @@ def _holds(view: OrderView) -> Iterator[Item]:
     for name, hold in () if view.order.closed else view.order.holds.items():
         if name == HoldReason.SHOP_CHANGE and {item.key for item in _shop_changes(view)} - view.process.dismissed:
             continue  # the change itself is listed
-        if name == UNKNOWN_CONTENTS and goods_checks.left_with_unknown_contents(view):
+        if (
+            name == UNKNOWN_CONTENTS
+            and is_held_for_unknown_contents(view)
+            and goods_checks.left_with_unknown_contents(view)
+        ):
             continue  # the check is listed, and its answer releases the hold
         problem = f"On hold ({hold_label(hold)})"
         if cause := hold_cause(view, name):

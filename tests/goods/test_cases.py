@@ -5,10 +5,13 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.values import by_line
 from tests.returns.shop import ReturnsShop
 
@@ -142,3 +145,41 @@ def test_a_corrected_delivery_corrects_the_outcome_of_the_closed_order(shop):
         shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost", correct=True))
     assert (summary(shop).outcome, summary(shop).units_delivered, shop.items()) == ("undelivered", 0, ["parcel-1"])
+
+
+@pytest.mark.parametrize(
+    "removal", [c.CancelOrder("o1", lines={2: 1}), c.AdjustStock("north", "pot", -1, reason="count")]
+)
+def test_units_that_may_have_been_packed_but_did_not_leave_need_a_stock_check(shop, removal):
+    shop.submit()
+    shop.do(removal)
+    shop.do(c.ShipParcel("o1", parcel=1, tracking="T1", lines={1: 3}))
+    assert [item.kind for item in order_items(shop.view("o1"))] == ["stock_check"]
+
+
+def test_a_label_that_a_cancelled_parcel_left_with_is_not_refunded(shop):
+    shop.submit()
+    write_off(shop, "cup", 3)
+    shop.handler.execute(c.AdjustStock("north", "pot", -1, reason="count"), actor="staff")
+    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1}))
+    assert "LabelRefundStarted" not in shop.event_types("o1")
+
+
+def test_a_parcel_that_an_earlier_version_recorded_is_never_deducted(shop):
+    shop.submit()
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    shop.do(c.CancelOrder("o1"))
+    stream, sent = "fulfillment-o1+1", SentAnyway(tracking="T1", carrier="", by="staff", at=shop.store.now())
+    expected = {stream: shop.view("o1").versions[stream]}
+    shop.store.append(
+        [AppendRequest(lock="o1", expected=expected, events=[(stream, sent)], meta=Meta(command_id="old"))]
+    )
+    write_off(shop, "cup", 2)
+
+    for lines in (None, {1: 2, 2: 1}):
+        assert not shop.do(c.ShipParcel("o1", parcel=1, lines=lines)).effect.stock
+    with pytest.raises(CommandRefused, match="earlier version"):
+        shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1}))
+    with pytest.raises(CommandRefused, match="nothing to collect"):
+        shop.do(c.CollectPayment("o1"))
+    assert (on_hand(shop), "unbilled-1" in shop.items()) == ([1, 1], True)

@@ -7,6 +7,7 @@ import pytest
 from orderwright.domain.order import Order
 from orderwright.domain.process import scheduling
 from orderwright.domain.process.steps import departures, stock_losses
+from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import PhysicalWarehouse
 
 STEPS = 40
@@ -34,6 +35,12 @@ def test_the_records_follow_the_goods(seed):
         (departures, "_deduct_unplanned", lambda *_: (), "stock"),
         (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock"),
         (Order, "is_incomplete", lambda _order: False, "incomplete"),
+        (
+            tracking,
+            "_since_purchase",
+            lambda shipment: shipment.tracker or objects.Tracker(status="unknown"),
+            "outcome",
+        ),
     ],
 )
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected):

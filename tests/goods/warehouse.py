@@ -1,6 +1,9 @@
 """A model of the physical warehouses: each unit is on a shelf, in a packed parcel or with the carrier.
 
-Staff act at random and tell Orderwright late, partly or not at all. `violations` compares the records with the goods.
+Staff act at random and tell Orderwright late, partly or not at all. The carrier's scans are read by the EasyPost
+adapter, and a third of the tracking numbers have the scans of an earlier parcel.
+
+`violations` compares the records with the goods.
 """
 
 from collections import Counter
@@ -16,13 +19,14 @@ from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.outside import ParcelStatus
 from orderwright.domain.process.capture_amounts import gross_value
 from orderwright.domain.process.order_problems import Kind, order_items
 from orderwright.domain.values import by_line
+from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.returns.shop import WAREHOUSES, ReturnsShop
 
 SKUS = {1: "cup", 2: "pot"}
+POLL_INTERVAL = timedelta(minutes=10)
 GOODS_KINDS = {Kind.PARCEL_CHECK, Kind.STOCK_CHECK, Kind.SHIPPED_AFTER_CANCEL}
 
 
@@ -38,33 +42,55 @@ class Box:
     at_dock: bool = False
     left: bool = False
     reported: bool = False
+    delivered: bool = False
+
+
+class Carrier:
+    """Give the shop's labels EasyPost trackers."""
+
+    def __init__(self, shop, seed):
+        self.now, self.shipments, self.earlier_outcomes = shop.store.now, {}, Random(seed)
+        service = shop.world.services.carrier
+        self._buy, service.buy_label, service.track = service.buy_label, self.buy_label, self.track
+
+    def buy_label(self, request):
+        label, now = self._buy(request), self.now()
+        postage = objects.PostageLabel(created_at=now, label_url="label")
+        self.shipments[label.tracking] = objects.Shipment(id="shp", created_at=now, postage_label=postage)
+        if outcome := self.earlier_outcomes.choice(["delivered", "return_to_sender", *[None] * 4]):
+            self.scan(label.tracking, outcome, age=timedelta(days=120))
+        return replace(label, voidable=True)
+
+    def scan(self, number, status, age=timedelta(0)):
+        shipment, scan = self.shipments[number], objects.TrackingDetail(status=status, datetime=self.now() - age)
+        scans = [*(shipment.tracker.tracking_details if shipment.tracker else ()), scan]
+        tracker = objects.Tracker(status=status, tracking_details=scans)
+        self.shipments[number] = shipment.model_copy(update={"tracker": tracker})
+
+    def track(self, request):
+        status = tracking.parcel_status(self.shipments[request.tracking], self.now(), POLL_INTERVAL)
+        return replace(status, poll_after=POLL_INTERVAL)
 
 
 class PhysicalWarehouse:
     def __init__(self, seed):
         self.random, self.shop = Random(seed), ReturnsShop()
         self.shelves = Counter[tuple[str, str]]()
-        self.orders, self.boxes, self.scanned, self.log = [], [], set(), []
-        carrier = self.shop.world.services.carrier
-        buy = carrier.buy_label
-        carrier.buy_label = lambda request: replace(buy(request), voidable=True)
-        carrier.track = lambda request: ParcelStatus(
-            status="in_transit",
-            at=self.shop.store.now(),
-            scanned=request.tracking in self.scanned,
-            poll_after=timedelta(minutes=10),
-        )
+        self.orders, self.boxes, self.log, self.resolved = [], [], [], set()
+        self.carrier = Carrier(self.shop, seed)
 
     def run(self, steps):
         actions = [self.submit, self.receive, self.count, self.lose, self.cancel, self.hold, self.unpack, self.scan]
         for action in [self.receive, self.receive, self.receive, self.submit]:
             action()
         for _ in range(steps):
-            self.random.choice([*actions, self.pack, self.pack, self.count, self.leave, self.report])()
+            self.random.choice([*actions, self.pack, self.pack, self.count, self.leave, self.report, self.charge])()
         for box in [box for box in self.boxes if not box.left]:
             self.unpack(box) if self.random.random() < 0.3 and not box.at_dock else self.leave(box)
         for box in [box for box in self.boxes if not box.reported]:
             self.report(box) if self.random.random() < 0.5 else self.scan(box)
+        for box in self.boxes[::2]:
+            self.scan(box, "delivered")
 
     # --- what people do ---
 
@@ -100,6 +126,13 @@ class PhysicalWarehouse:
         order_id = self.random.choice(self.orders)
         self._do(c.HoldOrder(order_id, reason="OTHER"))
         self._do(c.ReleaseOrder(order_id, reason="OTHER"))
+
+    def charge(self):
+        """Charge for cancelled goods that left. The item that this resolves has told staff to count their SKUs."""
+        order_id = self.random.choice(self.orders)
+        items = [item for item in order_items(self.shop.view(order_id)) if item.kind is Kind.SHIPPED_AFTER_CANCEL]
+        if items and self._do(c.CollectPayment(order_id)):
+            self.resolved |= self._listed_stock(self.shop.view(order_id), items)
 
     def pack(self):
         packed = {(box.order_id, box.number) for box in self.boxes}
@@ -141,12 +174,12 @@ class PhysicalWarehouse:
             self._do(c.ShipParcel(box.order_id, parcel=box.number, lines=lines), may_fail=False)
             box.reported = True
 
-    def scan(self, box=None):
+    def scan(self, box=None, status="in_transit"):
         if box := box or self._choose(lambda box: box.left and not box.reported):
-            self.scanned.add(box.tracking)
-            box.reported = True
+            self.carrier.scan(box.tracking, status)
+            box.reported, box.delivered = True, status == "delivered"
             self.log.append(f"scan {box}")
-            self.shop.store.clock.advance(timedelta(minutes=10))
+            self.shop.store.clock.advance(POLL_INTERVAL)
             self.shop.work()
 
     # --- invariants ---
@@ -154,18 +187,28 @@ class PhysicalWarehouse:
     def violations(self):
         found = [f"reconcile: {difference}" for difference in reconcile_stock(self.shop.store)]
         found += [f"dead letter: {job}" for job in self.shop.store.runs() if job.state == "dead"]
-        listed = ""
+        listed = set(self.resolved)
         for order_id in self.orders:
             view = self.shop.view(order_id)
             items = [item for item in order_items(view) if item.kind in GOODS_KINDS]
-            listed += " ".join(item.problem for item in items)
+            listed |= self._listed_stock(view, items)
             found += self._order_violations(view, is_listed=bool(items))
         for warehouse in WAREHOUSES:
             for sku in SKUS.values():
                 recorded, physical = self.shop.stock(sku, warehouse).on_hand, self.shelves[warehouse, sku]
-                if recorded != physical and sku not in listed:
+                if recorded != physical and (warehouse, sku, recorded > physical) not in listed:
                     found.append(f"stock: {recorded} x {sku} recorded at {warehouse}, {physical} on the shelf")
         return found
+
+    def _listed_stock(self, view, items):
+        """Return (warehouse, SKU, whether too much is recorded) for the differences that the items explain."""
+        return {
+            (view.fulfillments[int(item.key.split("-")[1])].created.warehouse, sku, is_too_high)
+            for item in items
+            for sku in SKUS.values()
+            for is_too_high in ([False] if item.kind is Kind.SHIPPED_AFTER_CANCEL else [False, True])
+            if sku in item.problem
+        }
 
     def _order_violations(self, view, *, is_listed):
         order_id, placed = view.order_id, view.order.placed
@@ -178,6 +221,11 @@ class PhysicalWarehouse:
             yield f"overcharged: {order_id} paid {view.payment.captured_total()} for {left}"
         if placed.policy is ShippingPolicy.COMPLETE and listed and view.order.to_plan():
             yield f"incomplete: {order_id} has {listed} on the pick list"
+        delivered = {box.tracking for box in self.boxes if box.delivered}
+        for number, parcel in view.fulfillments.items():
+            is_tracked = parcel.handed_over and parcel.followed
+            if parcel.undelivered or (is_tracked and parcel.delivered != (parcel.tracking in delivered)):
+                yield f"outcome: parcel {number} of {order_id} is recorded as {parcel.undelivered or parcel.delivered}"
         row = fold_order(sorted(self.shop.store.read_orders([order_id]), key=lambda recorded: recorded.position))
         shipped = by_line(
             units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units

@@ -33,6 +33,7 @@ from orderwright.domain.values import Units, common_units, subtract_units
 
 UNKNOWN_CONTENTS = HoldReason.INVENTORY_OUT_OF_STOCK
 """The hold that keeps units from shipping again while it is unknown whether they have left."""
+_HOLDER = "warehouse"
 
 
 def record_shipped(  # noqa: PLR0913 - one argument per report field
@@ -70,6 +71,12 @@ def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
     if parcel is None or parcel.created is None or not parcel.created.warehouse:
         raise CommandRefused(f"there is no parcel {number} in this order; check the parcel number", field="parcel")
     return parcel
+
+
+def is_held_for_unknown_contents(view: OrderView) -> bool:
+    """Return whether a shipment placed the hold `UNKNOWN_CONTENTS`. An operator can use the same reason."""
+    hold = view.order.holds.get(UNKNOWN_CONTENTS)
+    return hold is not None and hold.by == _HOLDER
 
 
 def pickup_reference(view: OrderView, number: int) -> str:
@@ -135,12 +142,12 @@ def _answer_checks(
         if not common_units(common_units(in_doubt, questioned_units(view, number, "shortage")), to_ship):
             return ()
         note = f"parcel {number} may have contained units that were written off"
-        hold = orders.PlaceHold(reason=UNKNOWN_CONTENTS, note=note, by="warehouse", at=context.now)
+        hold = orders.PlaceHold(reason=UNKNOWN_CONTENTS, note=note, by=_HOLDER, at=context.now)
         return () if view.order.is_ending() else on_order(view, hold)
     if not questioned_units(view, number, *CONTENT_CAUSES):
         return ()
     confirmed = fulfillments.Record(event=fulfillments.ContentsConfirmed(by=by, at=context.now))
     changes = on_fulfillment(view, number, confirmed)
-    if left_with_unknown_contents(before) == [number]:
+    if left_with_unknown_contents(before) == [number] and is_held_for_unknown_contents(view):
         changes += on_order(view, orders.ReleaseHold(reason=UNKNOWN_CONTENTS, note="", by=by, at=context.now))
     return changes

@@ -21,7 +21,7 @@ from orderwright.domain.values import Units
 def accept_owed(view: OrderView, context: Context) -> Changes:
     """Accept one parcel's surplus in place of unshipped units. The order must have no pending external calls."""
     source, units = next(iter(owed_surplus(view).items()))
-    _, changes = _accept(view, source, units, context, was_cancelled=False)
+    _, changes = accept_units(view, source, units, context, was_cancelled=False)
     return changes + _renew_authorization(after(view, changes), context)
 
 
@@ -38,7 +38,7 @@ def accept_cancelled(
         )
     changes: Changes = ()
     for source, units in cancelled_surplus(view).items():
-        number, accepted = _accept(after(view, changes), source, units, context, was_cancelled=True)
+        number, accepted = accept_units(after(view, changes), source, units, context, was_cancelled=True)
         changes += accepted
         if how:
             current = after(view, changes)
@@ -55,7 +55,7 @@ def accept_cancelled(
     return changes if how else changes + _renew_authorization(after(view, changes), context)
 
 
-def _accept(
+def accept_units(
     view: OrderView, source: int, units: tuple[Units, ...], context: Context, *, was_cancelled: bool
 ) -> tuple[int, Changes]:
     """Return the parcel that gets the units. A parcel is captured once, so one that has a shipment needs a new one."""

@@ -23,7 +23,7 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.recovery import money
 from orderwright.domain.process.steps.recovery.draft import Call, Draft
-from orderwright.domain.process.steps.recovery.goods import plan_for_a_report, record_goods
+from orderwright.domain.process.steps.recovery.goods import plan_for_a_report, record_charged_surplus, record_goods
 from orderwright.domain.process.steps.recovery.request import unrecorded
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
@@ -55,8 +55,10 @@ def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, con
 def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams that `record_lost_calls` needs."""
     may_plan = response.unverifiable or response.manual_labels or require_placed(view).service is Service.PICK_UP
-    if not (response.calls or response.shipped or may_plan) or not view.has_unshipped_goods():
+    if not (response.calls or response.shipped or may_plan):
         return set()
+    if not view.has_unshipped_goods():
+        return set().union(*(parcel_stock(view, n) for n, parcel in view.fulfillments.items() if parcel.stood_down))
     skus = {line.sku for line in require_placed(view).lines if not line.digital}
     streams = {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
     return streams.union(backordered_stock(view), *(parcel_stock(view, number) for number in view.fulfillments))
@@ -103,7 +105,7 @@ def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call
         )
         return draft, []
     money.record_first_authorization(draft)
-    draft = record_goods(draft, response)
+    draft = record_goods(record_charged_surplus(draft), response)
     money.record_payments(draft)
     refunds = money.record_refunds(draft, response.restored_at)
     money.record_states(draft, response.states)

@@ -25,6 +25,8 @@ from orderwright.domain.process.steps.context import (
     require_placed,
 )
 from orderwright.domain.process.steps.recovery.draft import Call, Draft
+from orderwright.domain.process.steps.surplus_acceptance import accept_units
+from orderwright.domain.process.surplus import cancelled_surplus
 from orderwright.domain.stock import ConfirmShipped
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream
 from orderwright.domain.values import Money
@@ -54,6 +56,27 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
     draft.doubts.append(doubt)
     draft.unrecorded, draft.shipped = [call.key for call in calls], sorted({*paid, *scanned, *response.shipped})
+    return draft
+
+
+def record_charged_surplus(draft: Draft) -> Draft:
+    """Accept the cancelled units that a lost capture paid for exactly. Otherwise a worker would refund that capture."""
+    for call, amount in _captures(draft):
+        number, parcel = call.job.part, draft.view.fulfillments.get(call.job.part)
+        if not draft.view.order.cancelled or (parcel and not parcel.stood_down):
+            continue
+        trial, savepoint = draft.copy(), draft.context.stock.savepoint()
+        if parcel and not parcel.has_left() and parcel_stock(draft.view, number):
+            trial.apply(
+                departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
+            )
+        for source, units in cancelled_surplus(trial.view).items():
+            trial.apply(accept_units(trial.view, source, units, trial.context, was_cancelled=True)[1])
+        charged = trial.view.fulfillments.get(number)
+        if charged and charged.accepted and parcel_value(trial.view, number) == amount:
+            draft = trial
+        else:
+            draft.context.stock.roll_back(savepoint)
     return draft
 
 

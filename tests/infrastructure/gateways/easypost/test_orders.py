@@ -11,8 +11,10 @@ from orderwright.application.doctor.job_queue import _backlog
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import (
+    AdjustStock,
     CancelOrder,
     ChangeAddress,
+    CollectPayment,
     CreateReturn,
     CustomsEntry,
     HoldOrder,
@@ -280,3 +282,25 @@ def test_no_delivery_is_recorded_before_the_hand_over(shop, account, start):
         event for event in (stored.event for stored in shop.store.read_orders(["o1"])) if isinstance(event, Delivered)
     ]
     assert delivered.at == shop.view("o1").fulfillments[1].left_at
+
+
+def test_the_scan_of_a_cancelled_label_deducts_the_stock_and_staff_can_charge(shop, account, start):
+    start()
+    execute(shop, CancelOrder("o1"))
+    account.scan(account.bought()[0], "in_transit")
+    poll(shop)
+    assert "3 x cup shipped after cancellation" in problems(shop)
+    assert (shop.stock().on_hand, shop.world.captures()) == (997, {})
+    execute(shop, CollectPayment("o1"))
+    account.scan(account.bought()[0], "delivered")
+    poll(shop)
+    assert (problems(shop), shop.world.captures(), shop.view("o1").order.closed) == ("", {"o1+1": 1}, "delivered")
+
+
+def test_a_write_off_asks_the_carrier_before_the_units_are_planned_again(shop, account, start):
+    start()
+    account.scan(account.bought()[0], "in_transit")
+    execute(shop, AdjustStock("north", "cup", -1000, reason="count"))
+    assert (len(shop.view("o1").fulfillments), shop.stock().on_hand, shop.stock().backordered) == (1, 0, 0)
+    assert (shop.world.captures(), problems(shop)) == ({"o1+1": 1}, "")
+    assert "LabelRefundStarted" not in shop.event_types("o1")
