@@ -125,6 +125,10 @@ _EVENTS = {
     "StoodDown": "Parcel cancelled",
     "StandDownStarted": "Parcel cancellation started",
     "SentAnyway": "Shipped after cancellation",
+    "ShipmentAccepted": "Counted as shipped",
+    "AssignmentExtended": "Units added to a parcel",
+    "UnitsRestored": "Missing units back in stock",
+    "DeliveryWithdrawn": "Delivery outcome withdrawn",
     "RefundPromised": "Refund approved",
     "RefundBounced": "Refund failed",
 }

@@ -40,6 +40,7 @@ from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
+from orderwright.domain.process.surplus import cancelled_surplus
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration, spaced, status
@@ -67,7 +68,7 @@ _COUNTS = ("units", "units_backordered", "units_cancelled", "units_shipped", "un
 ADDRESS = ("name", "company", "street", "street2", "postal_code", "city", "region", "country")
 
 _COLLECTIONS = {
-    Collection.AGAIN: ("The customer will be charged again.", "Charge the customer again"),
+    Collection.AGAIN: ("A worker will try to charge the customer.", "Charge the customer"),
     Collection.ELSEWHERE: ("Recorded as paid elsewhere.", "Mark as paid elsewhere"),
     Collection.WRITTEN_OFF: ("The unpaid amount is written off.", "Write off the unpaid parcels"),
 }
@@ -111,6 +112,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "order": order.summary,
         "number": number,
         "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
+        "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
         "customer": order.person if context.reveals_personal_data() else None,
         "cancellable": form_lines(order, _cancellable_units(order.view)),
         "refundable": form_lines(order, refundable_units(order.view)),
@@ -144,12 +146,16 @@ def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:
     view, is_open = order.view, order.summary.outcome is None
     is_unshipped = is_open and not view.order.is_ending() and bool(_cancellable_units(view))
     actions = (
-        ("collect", "Resolve payment", bool(order.unpaid)),
+        ("collect", "Resolve payment", bool(order.unpaid or cancelled_surplus(view))),
         ("release", "Release", is_open and bool(view.order.holds)),
         ("hold", "Hold", is_unshipped),
         ("address", "Change address", is_unshipped),
         ("cancel", "Cancel", is_unshipped),
-        ("create_return", "Create return", bool(eligibility.returnable_units(view))),
+        (
+            "create_return",
+            "Create return",
+            bool(eligibility.returnable_units(view) or eligibility.unbilled_units(view)),
+        ),
         ("refund", "Refund", refundable_amount(view) > 0),
     )
     return [(route, label) for route, label, is_possible in actions if is_possible]
@@ -363,7 +369,7 @@ def address(context: RequestContext, order_id: str) -> Redirect:
 def parcel(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Record a parcel as delivered, lost or returned."""
     outcome = choice(context.request, "outcome", DeliveryOutcome)
-    command = RecordDelivery(order_id, parcel=number, outcome=outcome)
+    command = RecordDelivery(order_id, parcel=number, outcome=outcome, correct="correct" in context.request.form)
     return confirm_on_order(context, command, f"Parcel {number} was {outcome}.", f"Record {{units}} as {outcome}")
 
 

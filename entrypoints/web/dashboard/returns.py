@@ -62,13 +62,15 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
     order = runtime.queries.order_detail.get(parse_id(order_id))
     view, window = order.view, handler.policy.return_window
     paid = handler.load_order(view.paid_order_id()).view if view.returns.link else view
-    quantities = _quantities(name, view, number)
+    unbilled = name == "create_return" and _is_unbilled(context.request, view)
+    quantities = eligibility.unbilled_units(view) if unbilled else _quantities(name, view, number)
     data = {
         "order_id": order_id,
         "view": view,
         "number": number,
         "lines": form_lines(order, quantities),
-        "is_late": bool(quantities - eligibility.units_within_window(view, window, handler.now())),
+        "unbilled": unbilled,
+        "is_late": not unbilled and bool(quantities - eligibility.units_within_window(view, window, handler.now())),
         "window_days": window.days,
         "currency": order.summary.currency,
         "shipping": require_placed(paid).shipping.amount,
@@ -76,6 +78,13 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "choices": {"reason": ReturnReason, "problem": ParcelProblem},
     }
     return Page(f"forms/{name}.html", data)
+
+
+def _is_unbilled(request: Request, view: OrderView) -> bool:
+    """Return whether the new return is for goods that shipped after their cancellation or twice."""
+    return "unbilled" in request.values or bool(
+        eligibility.unbilled_units(view) and not eligibility.returnable_units(view)
+    )
 
 
 def _quantities(name: str, view: OrderView, number: int) -> Counter[int]:
@@ -108,6 +117,7 @@ def create(context: RequestContext, order_id: str) -> ViewResult:
         override_window="override_window" in request.form,
         warehouse=request.form.get("warehouse", ""),
         note=note(request),
+        unbilled="unbilled" in request.form,
     )
     action = "Create a return for {units}" + (" and buy a return label" if command.label else "")
     return confirm_on_order(context, command, "The return is approved.", action, warning="The customer gets an email.")

@@ -65,13 +65,21 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 
 
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
-    """Show the form for a shipment or a short pick."""
+    """Show the form for a short pick, a pickup or the label details."""
     parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
     return Page(f"forms/{name}.html", {"parcel": _row(parcel)})
 
 
+def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
+    """Show the form for a shipment. It also offers the units that were removed from the parcel, which may have left."""
+    view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
+    state = require_parcel(view, number)
+    data = {"parcel": _row(pick_list_entry(view, number, REDACTED, state.reportable_units())), "state": state}
+    return Page(f"forms/{name}.html", data)
+
+
 def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
-    """Report that a parcel has shipped, or some of its units."""
+    """Report that a parcel has shipped, or some of its units, or correct its tracking data."""
     form = context.request.form
     if not lines(context.request) and any(text.strip() for name, text in form.items() if name.startswith("line-")):
         raise CommandRefused(
@@ -85,7 +93,15 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
         tracking=form.get("tracking", ""),
         carrier=form.get("carrier", ""),
         lines=lines(context.request) or None,
+        correct="correct" in form,
     )
+    if command.correct:
+        entered = f"{command.carrier} {command.tracking}".strip()
+        done = Redirect(f"The tracking data of parcel {number} was corrected.", "order", {"order_id": order_id})
+        subject = f"Parcel {number} of order {order_id}"
+        return confirm_command(
+            context, command, done, subject=subject, action=f"Correct the tracking data to {entered}"
+        )
     return _confirm(context, command, "has shipped", "Ship {units}")
 
 
@@ -225,7 +241,7 @@ ROUTES = (
     Route("/label/<int:number>/<key:order_id>", "label", Role.OPERATE, partial(print_parcel, "labels")),
     Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", Role.LOOK, show_parcel),
     *action_routes("/label-details/<int:number>/<key:order_id>", "label_details", label_details, report_form),
-    *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, report_form),
+    *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, shipped_form),
     *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, report_form),
     *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, report_form),
     *action_routes("/short/<int:number>/<key:order_id>", "short", short, report_form),

@@ -215,6 +215,8 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
         "/refund/o1",
         "/warehouse/parcel/1/o1",
         "/resolve-parcel/1/o1",
+        "/parcel/1/o1",
+        "/shipped/1/o1",
     ]
     assert "email sent: parcel 1 shipped" in page
     rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount_major="many")

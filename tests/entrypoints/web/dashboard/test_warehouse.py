@@ -7,8 +7,10 @@ import pytest
 
 from orderwright.application.commands.result import EffectChanged
 from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.process import Policy
+from orderwright.domain.process.order_problems import order_items
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop, drive
@@ -114,3 +116,53 @@ def test_write_off_is_refused_if_it_would_now_affect_an_order(shop: PostgresShop
     with pytest.raises(EffectChanged):
         adjust(-1, expect=preview.effect)
     assert shop.store.sql("SELECT count(*) FROM events WHERE type = 'StockAdjusted'") == [(1,)]
+
+
+def settle(shop: PostgresShop, condition: Callable[[Any], object]) -> None:
+    drive(shop, lambda: bool(condition(shop.view("o1"))), wake_ready_jobs=True)
+
+
+def test_tracking_data_and_delivery_outcomes_are_corrected(shop: PostgresShop, packer: Browser) -> None:
+    packer.submit("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1ZTYPO")
+    assert packer.submit("/order/o1", "/shipped/1/o1", tracking="1ZRIGHT").status_code == 409
+    assert "UPS 1ZRIGHT" in packer.follow(packer.submit("/order/o1", "/shipped/1/o1", tracking="1ZRIGHT", correct="on"))
+    packer.submit("/order/o1", "/parcel/1/o1", outcome="lost")
+    refused = packer.submit("/order/o1", "/parcel/1/o1", outcome="delivered")
+    assert (refused.status_code, 'name="correct"' in refused.text) == (409, True)
+    packer.submit("/order/o1", "/parcel/1/o1", outcome="delivered", correct="on")
+    assert shop.view("o1").fulfillments[1].delivered
+
+
+def test_removed_units_that_left_are_reported_and_charged(shop: PostgresShop, packer: Browser, database: str) -> None:
+    packer.submit("/order/o1", "/cancel/o1", scope="lines", reason="customer", **{"line-2": "1"})
+    settle(shop, lambda view: view.order.cancelled)
+    catch_up(database)
+    assert "of 1 pot" in packer.page("/shipped/1/o1").text
+    packer.submit("/attention", "/shipped/1/o1", **{"line-1": "3", "line-2": "1"})
+    settle(shop, lambda view: view.payment.voided)
+    catch_up(database)
+    assert "Resolve payment" in packer.page("/order/o1").text
+    assert "try to charge EUR 30.00" in packer.follow(packer.submit("/attention", "/collect/o1"))
+    settle(shop, lambda view: view.payment.captured_total() == 4499)
+
+
+def test_a_cancelled_parcel_that_left_is_taken_back(shop: PostgresShop, packer: Browser, database: str) -> None:
+    packer.submit("/order/o1", "/cancel/o1", reason="customer")
+    settle(shop, lambda view: view.order.closed)
+    packer.submit("/order/o1", "/shipped/1/o1")
+    catch_up(database)
+    assert "refunds nothing" in packer.page("/create-return/o1").text
+    packer.submit("/attention", "/create-return/o1", **{"line-1": "3", "line-2": "1"})
+    assert "Refund" not in packer.page("/receive-return/1/o1").text
+    packer.follow(packer.submit("/order/o1", "/receive-return/1/o1", resolution="none"))
+    assert (shop.view("o1").returns.by_number[1].status, order_items(shop.view("o1"))) == ("settled", [])
+
+
+def test_an_incomplete_ship_complete_order_leaves_the_pick_list_without_a_worker(
+    shop: PostgresShop, packer: Browser, database: str
+) -> None:
+    shop.place("o3", policy=ShippingPolicy.COMPLETE)
+    drive(shop, lambda: picking(shop, "o3"), wake_ready_jobs=True)
+    catch_up(database)
+    packer.follow(packer.submit("/warehouse", "/short/1/o3", **{"line-2": "1"}))
+    assert "/shipped/1/o3" not in packer.get("/warehouse").text
