@@ -124,7 +124,7 @@ def test_a_shop_requests_a_return(shop):
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
 def test_staff_list_print_and_ship_parcels(shop):
     shop.submit("WEB-2001", "WEB-2003")
-    _dev, printing = WAREHOUSE.blocks("sh")
+    _dev, _left_anyway, printing = WAREHOUSE.blocks("sh")
     listing = shop.run(WAREHOUSE.span("orderwright parcels list"))
     assert ("WEB-2001" in listing, "WEB-2003" in listing) == (True, True)
     shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --line"))
@@ -141,8 +141,31 @@ def test_staff_list_print_and_ship_parcels(shop):
         shop.run(WAREHOUSE.span(f"orderwright parcels {start}").replace("WEB-2001", f"W-{number}"))
     assert shop.order("W-0").outcome == "delivered"
     assert shop.order("W-1").parcels[0].tracking == "1Z 999 AA1"
+    shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --correct").replace("WEB-2001", "W-1"))
+    assert shop.order("W-1").parcels[0].tracking == "1Z 999 AA2"
     [tea] = shop.client.get_stock("TEA").warehouses
     assert (tea.on_hand, tea.backordered) == (2, 1), "only the units allocated to WEB-2001 and WEB-2003 remain"
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_cancelled_parcels_that_left_are_charged_or_taken_back_even_after_an_erasure(shop):
+    [report] = WAREHOUSE.shell_blocks_under("Report a parcel that left anyway")
+    for order_id in ("WEB-2004", "A-1001"):
+        shop.submit(order_id, customer_id="c-79")
+        shop.run(f"orders cancel {order_id}")
+    shop.run("customers erase c-79 --reason request --yes")
+    for order_id in ("WEB-2004", "A-1001"):  # the simulator does not track a refunded label
+        shop.run(f"{report.strip().replace('WEB-2004', order_id)} --tracking T-{order_id}")
+    assert shop.attention() == [("A-1001", "shipped_after_cancel"), ("WEB-2004", "shipped_after_cancel")]
+    shop.run(WAREHOUSE.span("orders collect WEB-2004"))
+    shop.run("orders parcel WEB-2004 1 delivered")
+    shop.run(RETURNS.span("returns create A-1001 --all --unbilled"))
+    shop.run("returns receive A-1001 1 --restock --no-refund")
+    assert [(order.outcome, order.captured) for order in map(shop.order, ("WEB-2004", "A-1001"))] == [
+        ("delivered", 3500),
+        ("cancelled", 0),
+    ]
+    assert (shop.attention(), shop.client.get_stock("TEA").available) == ([], 99)
 
 
 def test_a_pickup_order_is_collected_or_cancelled(shop):
@@ -194,6 +217,8 @@ def test_an_order_is_corrected_and_refunded(shop):
         shop.shell.run(f"orderwright {ORDERS.span(start)}")
         shop.pipeline.run_until_idle(deliver=False)
     assert (shop.order("WEB-2003").captured, shop.attention()) == (3500, [("WEB-2003", "undelivered")])
+    shop.run(ORDERS.span("orders parcel WEB-2003 1 delivered"))
+    assert (shop.order("WEB-2003").outcome, shop.attention()) == ("delivered", [])
 
     shop.submit("WEB-2001")
     [refund] = ORDERS.shell_blocks_under("Refund a payment")
