@@ -14,7 +14,9 @@ from typing import Literal, Protocol
 
 from msgspec import Struct
 
-from orderwright.domain.personal import Person, Sealed, require_decrypted
+from orderwright.domain.order.events import OrderPlaced
+from orderwright.domain.personal import Note, Person, Sealed, require_decrypted
+from orderwright.domain.planned_step import PlannedStep
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs
 from orderwright.domain.values import Money, Units
 
@@ -35,6 +37,47 @@ class RiskVerdict(Struct, frozen=True, kw_only=True):
     decision: Literal["approve", "review", "reject"]
     score: int
     reasons: tuple[str, ...] = ()
+
+
+class StepSubject(Struct, frozen=True, kw_only=True):
+    """The order or parcel that a custom step receives. `results` holds the JSON data of earlier steps, by name."""
+
+    placed: OrderPlaced
+    country: str
+    units: tuple[Units, ...]
+    parcel: int = 0
+    warehouse: str = ""
+    results: dict[str, Note] = {}
+
+
+class AssessAndPlan(AssessRisk, frozen=True, kw_only=True):
+    """Request to assess the risk and to select the custom steps, so that the shop's code runs outside transactions."""
+
+    subject: StepSubject
+
+
+class VerdictAndPlan(RiskVerdict, frozen=True, kw_only=True):
+    """The result of a risk assessment, and the custom steps that apply to the order."""
+
+    steps: tuple[PlannedStep, ...]
+
+
+class CallCustomStep(Struct, frozen=True, kw_only=True):
+    """Request to call the `run` or `undo` of a custom step. `person` stays encrypted for the undo of an erased order."""
+
+    key: str
+    name: str
+    undo: bool
+    subject: StepSubject
+    person: Sealed | Person
+
+
+class CustomStepResult(Struct, frozen=True, kw_only=True):
+    """The result of a custom step's call. `data` is JSON, which the worker encrypts before it stores the result."""
+
+    outcome: Literal["done", "pending", "refused"]
+    reason: str = ""
+    data: Note = ""
 
 
 class AuthorizePayment(Struct, frozen=True, kw_only=True):
@@ -601,6 +644,7 @@ Request = (
     | FollowPick
     | TrackParcel
     | NotifyCustomer
+    | CallCustomStep
 )
 Answer = (
     RiskVerdict
@@ -612,4 +656,5 @@ Answer = (
     | PickStatus
     | ParcelStatus
     | CustomerNotified
+    | CustomStepResult
 )

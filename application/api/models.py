@@ -5,9 +5,10 @@ Responses contain each ID exactly as the caller submitted it. Amounts are in min
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from orderwright.application.returns.queries import ReturnEntry
+from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Units
 
 # Give every new field a default, so that a client can read the responses of an older server.
@@ -92,6 +93,41 @@ class Customer:
     fields: dict[str, str]
 
 
+def customer_of(person: Person) -> Customer:
+    """Return the public form of decrypted personal data."""
+    return Customer(
+        customer_id=person.customer_id or None,
+        email=person.email or None,
+        phone=person.phone or None,
+        ship_to=person.ship_to if person.ship_to.street else None,
+        bill_to=person.bill_to,
+        note=person.note,
+        gift_message=person.gift_message,
+        line_texts=dict(person.line_texts),
+        fields=dict(person.fields),
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderStep:
+    """The state of one custom step, for the whole order or for one parcel."""
+
+    order_id: str
+    name: str
+    before: str
+    parcel: int | None
+    status: str
+    """`planned`, `running`, `waiting`, `done`, `skipped`, `refused`, `timed_out`, `undoing` or `cancelled`."""
+    key: str | None
+    """The idempotency key that the step's code received. None until the step starts."""
+    started_at: datetime | None
+    deadline: datetime | None
+    reason: str | None
+    """Why the step was refused. A reason from `CompleteStep` is shown only with personal data."""
+    data: dict[str, Any] | None = field(repr=False)
+    """What the step returned. None unless the caller asked for personal data."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
     """The current state of an order. Amounts are in minor units of `currency`."""
@@ -131,6 +167,8 @@ class Order:
     hold_details: tuple[Hold, ...] = ()
     """The active holds, oldest first."""
     tags: tuple[str, ...] = ()
+    steps: tuple[OrderStep, ...] = ()
+    """The custom steps. One before `dispatch` appears once for each parcel, when that parcel exists."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,7 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from orderwright.application.api.models import Customer, Hold, Order, OrderLine, Parcel
+from orderwright.application.api.models import Hold, Order, OrderLine, Parcel, customer_of
+from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
@@ -11,7 +12,6 @@ from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.steps.context import require_placed
@@ -54,7 +54,8 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         placed_at=summary.placed_at,
         updated_at=summary.updated_at,
         position=summary.position,
-        customer=_customer(person) if person else None,
+        customer=customer_of(person) if person else None,
+        steps=order_steps(view, keys),
         hold_details=tuple(
             Hold(
                 name=name,
@@ -106,18 +107,4 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         tracking_url=(tracking_url(carrier, tracking) or parcel.tracking_url or None) if tracking else None,
         shipped_at=parcel.left_at,
         pickup=parcel.is_pickup(),
-    )
-
-
-def _customer(person: Person) -> Customer:
-    return Customer(
-        customer_id=person.customer_id or None,
-        email=person.email or None,
-        phone=person.phone or None,
-        ship_to=person.ship_to if person.ship_to.street else None,
-        bill_to=person.bill_to,
-        note=person.note,
-        gift_message=person.gift_message,
-        line_texts=dict(person.line_texts),
-        fields=dict(person.fields),
     )

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import cached_property
 
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, State, Transition
 from orderwright.application.breakers.outage_retry_exemption import ExcludeOutageTime, no_outage_credit
@@ -49,11 +50,15 @@ class BreakerControl:
         exclude_outage_time: ExcludeOutageTime = no_outage_credit,
         named: Iterable[str] = (),
     ) -> None:
-        self._names = {*BUILT_IN_DEPENDENCIES, *named}
+        self._named = named
         self._store = store
         self._limits = limits
         self._process = process
         self._exclude_outage_time = exclude_outage_time
+
+    @cached_property
+    def _names(self) -> set[str]:
+        return {*BUILT_IN_DEPENDENCIES, *self._named}
 
     def view(self, names: Iterable[str] | None = None) -> list[BreakerView]:
         """Return the status of the named breakers (all by default), including those that have never opened."""

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.commands.result import Effect
-from orderwright.application.submission import parse_note
+from orderwright.application.commands.validation import required_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundSettled, SettleRefund
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, OrderView, process_stream
@@ -32,7 +32,7 @@ class DismissItem(OrderCommand):
     note: str
 
     def validate(self) -> dict[str, object]:
-        return {"note": _required_note(self.note)}
+        return {"note": required_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.item in view.process.dismissed:
@@ -65,7 +65,7 @@ class SettleMoneyOwed(OrderCommand):
     note: str
 
     def validate(self) -> dict[str, object]:
-        return {"note": _required_note(self.note)}
+        return {"note": required_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         item, note = self._owed(view), context.encrypt(view, self.note)
@@ -86,12 +86,6 @@ class SettleMoneyOwed(OrderCommand):
 
     def _owed(self, view: OrderView) -> Item:
         return _find(money_owed(view), self.item, "amount owed with the key")
-
-
-def _required_note(text: str) -> str:
-    if not text.strip():
-        raise CommandRefused("the reason is empty; give a reason for the audit log", field="note")
-    return parse_note(text)
 
 
 def _find(items: Sequence[Item], key: str, noun: str) -> Item:

@@ -5,6 +5,7 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import TypeVar
 
+from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Units
 
@@ -27,6 +28,13 @@ def positive(value: int, field: str) -> int:
     if type(value) is not int or value < 1:
         raise CommandRefused(f"must be a whole number of at least 1, not {value!r}", field=field)
     return value
+
+
+def required_note(text: str, field: str = "note") -> str:
+    """Require a reason, and check it like any note."""
+    if not text.strip():
+        raise CommandRefused("the reason is empty; give a reason for the audit log", field=field)
+    return parse_note(text)
 
 
 def checked_lines(lines: Lines | None) -> Lines | None:

@@ -42,6 +42,7 @@ class Checks:
     webhooks: Check
     outgoing_webhooks: Check
     orders: Check
+    custom_steps: Check
     attention: Check
     audit: Check
     full_scan: Check
@@ -87,6 +88,7 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
     yield from _run_check("hints", checks.webhooks)
     yield from _run_check("outgoing webhooks", checks.outgoing_webhooks)
     yield from _run_check("orders", checks.orders)
+    yield from _run_check("custom steps", checks.custom_steps)
     yield from _run_check("attention", checks.attention)
     if checks.verify_all:
         yield from _run_check("audit", checks.audit)

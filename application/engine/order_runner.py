@@ -189,8 +189,9 @@ class _OrderRunner:
             self._give_up(job, decision)
         else:
             self._attempt(job, lambda: steps.begin(self._view, job, self._context))
-            if job.key in self._calls and required == {job.key: DesiredJob(job.key, None, job.dependency)}:
-                # Recording that a call is starting does not change the required jobs, so do not derive them again.
+            is_only_job = required == {job.key: DesiredJob(job.key, None, job.dependency)}
+            if job.key in self._calls and is_only_job and job.key.step is not Step.CUSTOM:
+                # Starting a call changes no required job, except for the timer of a custom step.
                 self._loaded = LoadedOrder(view=self._view, desired_jobs=required, traceparent=self._traceparent)
 
     def start_next_jobs(self) -> None:

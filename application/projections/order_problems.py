@@ -8,6 +8,7 @@ problems.
 from bisect import bisect_left
 from collections.abc import Sequence
 from datetime import datetime
+from typing import Any
 
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
@@ -16,6 +17,7 @@ from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.process import StepSucceeded
+from orderwright.domain.process.custom_steps import events as custom_steps
 from orderwright.domain.process.order_problems import Item, order_items
 
 ROUTINE_EVENTS = frozenset(
@@ -26,15 +28,24 @@ ROUTINE_EVENTS = frozenset(
         *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         parcels.ReadyForPickup,
+        *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }
 )
 """An order that has only these events never needs attention."""
+ROUTINE_BY_CONTENT = frozenset[type[Any]](
+    {StepSucceeded, custom_steps.CustomStepReturned, custom_steps.CustomStepSignaled}
+)
+"""The events whose fields `is_routine` reads."""
 
 
 def is_routine(envelope: EventEnvelope) -> bool:
     """Return whether the event is part of normal processing, so that its order need not be checked for problems."""
-    return envelope.kind in ROUTINE_EVENTS or (envelope.kind is StepSucceeded and not envelope.event.email_rejection())
+    if envelope.kind is StepSucceeded:
+        return not envelope.event.email_rejection()
+    if envelope.kind in ROUTINE_BY_CONTENT:
+        return bool(envelope.event.outcome != "refused")
+    return envelope.kind in ROUTINE_EVENTS
 
 
 def dated_items(order_id: str, history: Sequence[RecordedEvent]) -> list[tuple[Item, datetime]]:

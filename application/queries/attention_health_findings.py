@@ -38,6 +38,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.SHOP_CHANGE: HealthCheck("shop changes"),
     Kind.RETURN: HealthCheck("returns"),
     Kind.RETURN_LABEL: HealthCheck("return labels"),
+    Kind.CUSTOM_STEP: HealthCheck("refused or late steps"),
     Kind.HOLD: HealthCheck("holds"),
     Kind.FAILED_EMAIL: HealthCheck("failed email"),
 }

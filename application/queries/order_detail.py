@@ -14,7 +14,12 @@ from orderwright.application.ports.store import EventReader, QueryStore, Recorde
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.projections.order_timeline import summarize
 from orderwright.application.queries.event_view import display_data, redacted
-from orderwright.application.queries.order_status import BlockingReason, describe_holds, describe_status
+from orderwright.application.queries.order_status import (
+    BlockingReason,
+    describe_custom_steps,
+    describe_holds,
+    describe_status,
+)
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
@@ -151,6 +156,7 @@ class OrderDetailQuery:
             stalled=stalled,
             unpaid=is_unpaid,
             hold=describe_holds(view),
+            wait=describe_custom_steps(view),
         )
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from orderwright.application.breakers.model import State
 from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
@@ -55,17 +56,19 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     stalled: str = "",
     unpaid: bool = False,
     hold: BlockingReason | None = None,
+    wait: BlockingReason | None = None,
 ) -> BlockingReason:
     """Return the first status that applies, starting with those that need an operator.
 
     `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
-    result of `describe_holds`.
+    result of `describe_holds`, and `wait` that of `describe_custom_steps`.
     """
     return (
         _stuck(order, jobs, stalled, hold, unpaid=unpaid)
         or _running(jobs, worker)
         or _blocked_by_breaker(jobs, breakers, now)
         or _due(jobs, now)
+        or wait
         or _waiting(order, jobs, now)
     )
 
@@ -83,6 +86,16 @@ def describe_holds(view: OrderView) -> BlockingReason | None:
     if deadline:
         message += " If the hold remains, unshipped units will be cancelled at"
     return BlockingReason("stuck", message, at=deadline)
+
+
+def describe_custom_steps(view: OrderView) -> BlockingReason | None:
+    """Return the status of an order that waits for a custom step."""
+    for status, outcome in (("refused", "was refused"), ("timed_out", "timed out")):
+        if task := next((task for task in tasks(view) if task.run.status == status), None):
+            message = f"The step {task.label} {outcome}. An operator must retry, complete or skip it."
+            return BlockingReason("stuck", message, task.run.reason)
+    waiting = [task.label for task in tasks(view) if task.run.status == "waiting"]
+    return BlockingReason("waits", f"Waiting for the step {' and the step '.join(waiting)}.") if waiting else None
 
 
 def _stuck(
@@ -176,7 +189,8 @@ def _waiting(order: OrderState, jobs: Sequence[JobRow], now: datetime) -> Blocki
 
 
 def _step(job: JobRow) -> str:
-    return STEPS[job.key.step]
+    kind, _, name = job.dependency.partition(":")
+    return STEPS[job.key.step].replace("a custom step", f"the step {name}") if kind == "step" else STEPS[job.key.step]
 
 
 def _attempts_suffix(job: JobRow) -> str:

@@ -74,6 +74,7 @@ _EXPECTED_FORMATS = {
     "hs_code": "6, 8 or 10 digits, such as 691200",
     "projections": "module:Class, such as shop.reports:DailyRevenue",
     "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
+    "custom_steps": "module:name, such as shop.steps:erp_step",
     "hold_rule": "module:function, such as shop.rules:hold_reason",
     "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
     "mail_language": "a language tag, such as en or pt-BR",
@@ -464,6 +465,9 @@ class Settings(BaseModel):
     warehouse_rule: Annotated[str, Field(pattern=f"^({_FACTORY})?$")] = Field(
         "", description="function that ranks the warehouses for an order, as module:function"
     )
+    custom_steps: tuple[Annotated[str, Field(pattern=f"^{_FACTORY}$")], ...] = Field(
+        (), description="your own steps, each a CustomStep as module:name"
+    )
     time_zone: Annotated[str, AfterValidator(_validate_time_zone)] = Field(
         "UTC", description="the shop's time zone, e.g. Europe/Berlin; applies to dates and times without a UTC offset"
     )
@@ -475,7 +479,14 @@ class Settings(BaseModel):
 
 
 TYPO_SIMILARITY = 0.85
-_LISTS = ("easypost_standard_rates", "easypost_express_rates", "projections", "risk_countries", "optional_emails")
+_LISTS = (
+    "easypost_standard_rates",
+    "easypost_express_rates",
+    "projections",
+    "custom_steps",
+    "risk_countries",
+    "optional_emails",
+)
 
 
 def load(

@@ -27,6 +27,12 @@ def is_valid_name(name: object) -> bool:
     return isinstance(name, str) and re.fullmatch(r"[a-z][a-z0-9_-]{0,39}", name) is not None
 
 
+def rule_holds(order: Order) -> list[RuleHold]:
+    """Return the holds that the shop's hold rule has placed, including released ones."""
+    holds = [hold for hold in order.all_holds if hold.rule_reason]
+    return [RuleHold(reason=hold.rule_reason, name=hold.name if hold.is_named else "") for hold in holds]
+
+
 def generated_name(order: Order, reason: HoldReason) -> str:
     """Return the name to store for a new unnamed hold: empty, unless the reason already identifies another hold."""
     return f"{reason}-{order.holds_placed + 1}" if reason in order.holds else ""

@@ -12,6 +12,7 @@ from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
+from orderwright.domain.process.custom_steps.events import CustomStepEvent
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.values import Money, Units
 
@@ -247,6 +248,7 @@ ProcessEvent = (
     | ShopChangeDetected
     | RecoveryRequested
     | RecoveryChecked
+    | CustomStepEvent
 )
 
 

@@ -31,6 +31,8 @@ class Step(StrEnum):
     RETURN_LABEL = "return_label"
     SYNC = "sync"
     RECOVER = "recover"
+    CUSTOM = "custom"
+    UNDO = "undo"
     EXPIRE = "expire"
     CLOSE = "close"
 

@@ -6,6 +6,7 @@ and the queue can be rebuilt from the events.
 
 from msgspec.structs import replace
 
+from orderwright.domain.process.custom_steps.progress import awaits_signal
 from orderwright.domain.process.jobs import DesiredJob, JobKey
 from orderwright.domain.process.order_view import (
     LocalJobKey,
@@ -46,10 +47,10 @@ def failures(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
 def is_stuck(view: OrderView, policy: Policy) -> bool:
     """Return whether the order is open, cannot progress and appears in no operator's queue.
 
-    Held orders and dead letters have their own lists, so they do not count as stuck. An order whose dead letter was
-    discarded does.
+    Held orders, waiting custom steps and dead letters have their own lists, so they do not count as stuck. An order
+    whose dead letter was discarded does.
     """
-    if view.order.placed is None or view.order.closed or view.order.holds:
+    if view.order.placed is None or view.order.closed or view.order.holds or awaits_signal(view):
         return False
     return all(_local_key(job.key) in view.process.discarded for job in react(view, policy))
 

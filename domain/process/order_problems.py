@@ -12,6 +12,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import goods_checks, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import parcel_value
+from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.jobs import Step
@@ -43,6 +44,7 @@ class Kind(StrEnum):
     SHOP_CHANGE = "shop_change"
     RETURN = "return"
     RETURN_LABEL = "return_label"
+    CUSTOM_STEP = "custom_step"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
     DEAD_LETTER = "dead_letter"
@@ -124,6 +126,7 @@ def order_items(view: OrderView) -> list[Item]:
         _shop_changes,
         _returns,
         _cancelled_replacement,
+        _custom_steps,
         _holds,
         _failed_emails,
     )
@@ -437,6 +440,22 @@ def _shop_changes(view: OrderView) -> Iterator[Item]:
             action=action,
             command=command,
         )
+
+
+def _custom_steps(view: OrderView) -> Iterator[Item]:
+    for task in progress.tasks(view):
+        run = task.run
+        if run.status in {"refused", "timed_out"} and not progress.withdrawal_cause(view, task):
+            outcome = "timed out" if run.status == "timed_out" else "was refused"
+            arguments = task.step.name + (f" --parcel {task.parcel}" if task.parcel else "")
+            yield Item(
+                kind=Kind.CUSTOM_STEP,
+                key=f"step-{task.step.name}-{task.parcel}-{run.number}-{run.status}",
+                tag=f"step {task.label} {outcome.removeprefix('was ')}",
+                problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
+                action="Fix the cause and run the step again. You can also complete or skip it, or cancel the order.",
+                command=_command(view, "steps retry", arguments),
+            )
 
 
 def _holds(view: OrderView) -> Iterator[Item]:

@@ -14,6 +14,7 @@ from orderwright.domain import returns
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
+from orderwright.domain.process.custom_steps import state as step_state
 from orderwright.domain.process.events import (
     AttentionDismissed,
     Debt,
@@ -73,6 +74,7 @@ class Process(Struct, frozen=True, kw_only=True):
     outside_refunds: tuple[OutsideRefundApproved, ...] = ()
     settled: Mapping[Debt, int] = field(default_factory=dict)
     recovery: Recovery = Recovery()
+    custom_steps: step_state.CustomSteps = step_state.CustomSteps()
 
 
 class OrderView(Struct, frozen=True, kw_only=True):
@@ -152,8 +154,10 @@ def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: P
             return replace(process, recovery=replace(process.recovery, requested_at=event.at))
         case RecoveryChecked():
             return _apply_recovery_check(process, event)
-        case _:
+        case StepSucceeded() | StepFailed() | StepRetried() | StepDiscarded() | StepRestored():
             return _evolve_step(process, event)
+        case _:
+            return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))
 
 
 def _apply_recovery_check(process: Process, event: RecoveryChecked) -> Process:

@@ -22,6 +22,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
     - `authorization_margin`: how long an authorization must remain valid at a handover.
     - `hold_rule`, `warehouse_rule`: the shop's business rules. Only steps call them, so a replay never does.
+    - `has_custom_steps`: the risk assessment also asks which of the shop's custom steps apply.
     - `one_capture`: the gateway releases the remainder of an authorization on the first capture.
     - `amount_steps`: the smallest amount increment that the gateway accepts, by currency, where it is not 1.
     - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
@@ -45,6 +46,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     authorization_margin: timedelta = timedelta(hours=1)
     hold_rule: Callable[[Order], Sequence[RuleHold]] | None = None
     warehouse_rule: Callable[[Order, Sequence[Warehouse]], list[Warehouse]] | None = None
+    has_custom_steps: bool = False
     one_capture: bool = False
     amount_steps: tuple[tuple[str, int], ...] = ()
     cancel_unpaid: bool = False

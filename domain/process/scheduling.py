@@ -12,6 +12,8 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.capture_amounts import parcel_value
+from orderwright.domain.process.custom_steps.progress import awaits_signal, blocks
+from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.process.order_view import OrderView
@@ -43,6 +45,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
     - Units that left unplanned replace unshipped units in the same way, before anything else ships or is cancelled.
     - The parcels of a `ship-complete` order wait while any of its units is missing.
+    - An unfinished custom step stops the built-in step that it precedes, and all later ones.
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
       voided or refunded.
     - Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
@@ -63,6 +66,8 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     )
     if view.returns.by_number:
         jobs = jobs.union(_return_label_jobs(view))
+    if view.process.custom_steps.planned:
+        jobs = _with_custom_steps(view, jobs)
     payment, recovery = view.payment, view.process.recovery
     if recovery.requested_at:
         check = _job(view, Step.RECOVER, 0, recovery.checks + 1)
@@ -77,17 +82,26 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     return jobs
 
 
+def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozenset[DesiredJob]:
+    """Add the jobs of the custom steps. The order closes only after all of them, including their undos."""
+    close = _job(view, Step.CLOSE)
+    custom = frozenset(custom_step_jobs(view, can_close=close in jobs))
+    return jobs - {close} | custom if custom or blocks(view, "close") else jobs
+
+
 def _stays_queued_during_recovery(view: OrderView, key: JobKey) -> bool:
     """Return whether the job's row holds state that events lack, such as the due time set by a stock delivery."""
-    return key.step in {Step.NOTIFY, Step.ALLOCATE} or is_open(view, key) or key[1:] in view.process.failed
+    steps = {Step.NOTIFY, Step.ALLOCATE, Step.CUSTOM, Step.UNDO}
+    return key.step in steps or is_open(view, key) or key[1:] in view.process.failed
 
 
 def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
-    """Return whether a hold delays the first authorization, which would have read the checkout payment."""
+    """Return whether a hold or a wait delays the first authorization, which would read the checkout payment."""
     order, payment = view.order, view.payment
-    if not (policy.sync_payments and order.holds) or order.is_ending() or payment.authorizations or payment.synced_at:
+    if not policy.sync_payments or order.is_ending() or payment.authorizations or payment.synced_at:
         return False
-    return order.payment_tokens()[-1].startswith(policy.paid_before)
+    is_delayed = bool(order.holds) or (blocks(view, "authorize") and awaits_signal(view))
+    return is_delayed and order.payment_tokens()[-1].startswith(policy.paid_before)
 
 
 def sync_ordinal(view: OrderView) -> int:
@@ -260,8 +274,12 @@ def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
     for hold in order.holds.values():
         if hold.until is not None:
             yield _job(view, Step.EXPIRE, 0, hold.ordinal, hold.until)
-    if order.waits():
-        yield _job(view, Step.ALLOCATE, 0, order.plans + 1)
+    yield from _backorder_pause_jobs(view)
+
+
+def _backorder_pause_jobs(view: OrderView) -> Iterator[DesiredJob]:
+    if view.order.waits():
+        yield _job(view, Step.ALLOCATE, 0, view.order.plans + 1)
 
 
 def _has_unshipped_parcel(view: OrderView) -> bool:
@@ -281,19 +299,31 @@ def _needs_reauthorization(view: OrderView) -> bool:
 def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the next of risk assessment, authorization and allocation. Backorders are rechecked periodically."""
     order, payment = view.order, view.payment
-    if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view)):
+    if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view) or _was_never_assessed(view)):
         yield _job(view, Step.RISK, 0, order.address + 1)
     elif _needs_reauthorization(view):
         yield from _reauthorization_jobs(view)
     elif not order.to_plan():
         return
+    elif blocks(view, "authorize" if payment.authorized is None else "allocate"):
+        yield from _backorder_pause_jobs(view)
     elif payment.authorized is None:
         if payment.open is None:
             yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
-    elif order.planned_at is None or (order.unplanned() and not order.backorders):
+    elif order.planned_at is None or (order.unplanned() and not _is_backordered(view)):
         yield from _allocation_jobs(view)
     else:
         yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
+
+
+def _was_never_assessed(view: OrderView) -> bool:
+    """Return whether a restored database lost the assessment, which plans the custom steps, of an allocated order."""
+    return view.order.risk is None and bool(view.order.assignments) and not view.order.address
+
+
+def _is_backordered(view: OrderView) -> bool:
+    """Return whether the order has backorders, other than those that were paused for a custom step."""
+    return view.order.waits() if view.process.custom_steps.planned else bool(view.order.backorders)
 
 
 def ended_unseen(view: OrderView, policy: Policy) -> bool:
@@ -340,7 +370,7 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one b
             yield from _follow_up_jobs(view, number, parcel)
         elif parcel.picking:
             yield _picking_job(view, number, parcel)
-        elif not blocked:
+        elif not (blocked or blocks(view, "dispatch", number)):
             job = _dispatch_job(view, number, parcel)
             if job.key.step not in _DISPATCH_STEPS or not (view.payment.one_capture and awaits_capture(view)):
                 yield job
@@ -394,6 +424,8 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
     """Return whether the order's state, an address change or a voided label requires cancelling an active pick."""
     if not parcel.picking or parcel.leaving:
         return False
+    if parcel.created and blocks(view, "dispatch", fulfillment_number(parcel.created.fulfillment_id)):
+        return True
     return _stops_parcels(view) or parcel.voided or (parcel.address != view.order.address and not parcel.is_pickup())
 
 
@@ -463,7 +495,7 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     For a closed order, the job corrects the outcome.
     """
     order, payment = view.order, view.payment
-    if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy):
+    if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy) or _was_never_assessed(view):
         return
     if order.closed and not _has_wrong_outcome(view):
         return

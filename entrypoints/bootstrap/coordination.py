@@ -4,11 +4,12 @@ A lease is a distributed lock that expires. A live setting is a setting that can
 both use etcd if `coordination_url` is set, and PostgreSQL otherwise.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, suppress
 from datetime import datetime, timedelta
 from functools import partial
 from hashlib import sha256
+from itertools import chain
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
@@ -28,6 +29,7 @@ from orderwright.application.settings.editor import SettingsEditor
 from orderwright.application.settings.runtime_settings import EffectiveSettings, effective, validate_overrides
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher, read_once, revision_to_restore
+from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
 from orderwright.entrypoints.bootstrap.storage import Storage
@@ -253,7 +255,7 @@ class BreakerFactory:
             limits,
             process=default_name("cli"),
             exclude_outage_time=self._exclude_outage_time,
-            named=self._named_dependencies(),
+            named=chain(self._named_dependencies(), self._custom_step_dependencies()),
         )
 
     def call_rates(self) -> CallRates:
@@ -263,6 +265,14 @@ class BreakerFactory:
     def _named_dependencies(self) -> list[str]:
         """Return the dependencies that the settings add to the built-in ones."""
         return []
+
+    def _custom_step_dependencies(self) -> Iterator[str]:
+        """Import the shop's steps when their names are first needed. A process without that code lists none."""
+        from orderwright.application.custom_steps.definition import load_steps
+        from orderwright.domain.process.custom_steps.scheduling import dependency_name
+
+        with suppress(Misconfigured):
+            yield from map(dependency_name, load_steps(self._settings.custom_steps))
 
     def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
         """Delegate to the event store, which is opened lazily because this is rarely needed."""

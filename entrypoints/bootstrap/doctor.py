@@ -8,6 +8,7 @@ from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
     Checks,
     bottleneck,
+    custom_steps,
     encryption,
     etcd,
     full_scan,
@@ -87,6 +88,7 @@ def health_checks(
             silence_s=settings.parcel_overdue_after_s,
             verify_all=verify_all,
         ),
+        custom_steps=lambda: custom_steps.examine(storage.store(), storage.diagnosis(), settings.custom_steps),
         attention=lambda: attention_health_findings.run_checks(runtime.queries.attention),
         audit=lambda: stuck_orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
         full_scan=lambda: full_scan.examine(

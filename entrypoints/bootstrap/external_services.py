@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import LedgerEntry
+    from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
     from orderwright.infrastructure.gateways.router import GatewayRouter
     from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
     from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
@@ -51,6 +52,14 @@ class Gateway:
         from orderwright.infrastructure.gateways.adapter_selection import build_router
 
         return build_router(self._settings, self._exit_stack, bindings, shipments)
+
+    def custom_steps(self) -> "CustomStepCaller":
+        """Import the shop's custom steps and build their adapter. Raises `Misconfigured`."""
+        from orderwright.application.custom_steps.definition import load_steps
+        from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
+
+        steps = load_steps(self._settings.custom_steps)
+        return CustomStepCaller.connect(steps, self._exit_stack, self._settings.call_deadline_s)
 
     def single_service(self, name: str) -> "GatewayRouter":
         """Build a router for one service only. Raises `Misconfigured`."""

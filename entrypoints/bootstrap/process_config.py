@@ -13,6 +13,7 @@ from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings, load
 from orderwright.domain.process import Policy
+from orderwright.domain.process.custom_steps.scheduling import dependency_name
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.infrastructure.gateways import providers
@@ -27,6 +28,7 @@ def worker_settings(
 ) -> WorkerSettings:
     """Build a step worker's configuration."""
     settings = effective.settings
+    call_limit_s = _max_calls(settings) * settings.call_deadline_s + CALL_GRACE_S
     return WorkerSettings(
         name=name,
         steps=steps,
@@ -43,8 +45,8 @@ def worker_settings(
         policy=policy(settings),
         retry=retries(settings),
         retry_share=settings.retry_share,
-        call_limit=timedelta(seconds=_max_calls(settings) * settings.call_deadline_s + CALL_GRACE_S),
-        service_limits=_service_limits(settings),
+        call_limit=timedelta(seconds=call_limit_s),
+        service_limits=_service_limits(settings) | _step_limits(settings, call_limit_s),
         warehouses=warehouses(settings),
     )
 
@@ -57,6 +59,16 @@ def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
             limit = provider.call_limit(settings)
             limits[provider.service] = ServiceLimit(threads=limit.threads, timeout_s=limit.timeout_s + CALL_GRACE_S)
     return limits
+
+
+def _step_limits(settings: Settings, timeout_s: float) -> dict[str, ServiceLimit]:
+    from orderwright.application.custom_steps.definition import load_steps
+
+    return {
+        dependency_name(name): ServiceLimit(threads=step.concurrency, timeout_s=timeout_s)
+        for name, step in load_steps(settings.custom_steps).items()
+        if step.concurrency
+    }
 
 
 def _max_calls(settings: Settings) -> int:
@@ -119,6 +131,7 @@ def policy(settings: Settings) -> Policy:
         payment_answer=timedelta(seconds=settings.payment_update_timeout_s),
         hold_rule=HoldRule(settings.hold_rule) if settings.hold_rule else None,
         warehouse_rule=WarehouseRule(settings.warehouse_rule) if settings.warehouse_rule else None,
+        has_custom_steps=bool(settings.custom_steps),
         one_capture=settings.one_capture,
         amount_steps=payments.amount_steps(),
         cancel_unpaid=settings.unpaid_remainder == "cancel",

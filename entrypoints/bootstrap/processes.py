@@ -71,6 +71,7 @@ def step_worker(
     gateways = gateways or runtime.gateway.router(
         runtime.storage.store().payment_bindings, runtime.storage.store().carrier_shipments
     )
+    gateways = replace(gateways, custom_steps=runtime.gateway.custom_steps())
     process = build_worker_process(
         name or default_name("worker"),
         steps,

@@ -1,6 +1,6 @@
 """Build the read-only database queries that the CLI and the dashboard use."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -12,8 +12,10 @@ from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
+    from orderwright.application.api.models import OrderStep
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.doctor.stalled_allocation import Stall
+    from orderwright.application.ports.encryption import KeyStore
     from orderwright.application.projections.query_interface import ProjectionStatus
     from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
@@ -112,6 +114,14 @@ class Queries:
         from orderwright.application.returns.queries import ReturnsQuery
 
         return ReturnsQuery(store=self._storage.store(), models=self._storage.read_models().on_primary())
+
+    def key_store(self) -> "KeyStore":
+        return self._storage.key_store()
+
+    def unfinished_steps(self) -> Iterator["OrderStep"]:
+        from orderwright.application.custom_steps.queries import unfinished_steps
+
+        return unfinished_steps(self._storage.store(), self._storage.diagnosis().orders_with_custom_steps)
 
     @property
     def label_documents(self) -> "LabelDocuments":

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from urllib.parse import quote, urlencode
 from uuid import uuid4
 
 from psycopg.conninfo import conninfo_to_dict
-from psycopg.sql import SQL, Identifier
+from psycopg.sql import SQL, Identifier, Literal
 from pydantic import SecretStr
 
 from orderwright.application.settings.startup_settings import Settings
@@ -36,6 +36,7 @@ REQUIRED_SETTINGS = {
 }
 DUE_WITHIN = timedelta(seconds=2)
 """The pipeline waits for jobs that are due this soon, such as retries. Later jobs count as timers."""
+_APPLICATION = "orderwright tests"
 _SERVICE_SETTINGS = {f"{name}_service" for name in ("payment", "carrier", "warehouse", "risk", "mail")}
 _OFFLINE_SERVICES = {"", "manual", "none", "rules"}
 
@@ -47,7 +48,9 @@ class InProcessPipeline:
     """
 
     def __init__(self, runtime: Runtime) -> None:
-        self.services = InProcessServices()
+        self._offset = timedelta(0)
+        self._database_url = runtime.maintenance.database_url()
+        self.services = InProcessServices(clock=lambda: datetime.now(UTC) + self._offset)
         runtime.on_close(self.services.simulator.ledger.close)
         self.services.behave(
             drop_offs=runtime.settings.warehouse_service == "manual", one_capture=runtime.settings.one_capture
@@ -60,6 +63,14 @@ class InProcessPipeline:
         projections.install()
         self._projector = projections.projector_without_leases()
         runtime.on_close(self._projector.close)
+
+    def advance_time(self, duration: timedelta) -> None:
+        """Move the clocks of the database and of the fake services forward. The worker keeps its lease."""
+        self._offset += duration
+        _set_clock(self._database_url, self._offset)
+        with connect(self._database_url, application=_APPLICATION) as connection:
+            connection.execute("UPDATE holders SET expires_at = expires_at + %s", [duration])
+        self._store.sync_clock()
 
     def run_once(self, paused: frozenset[Step]) -> str:
         """Do some of the due work and describe it. Return an empty string if the pipeline is idle."""
@@ -111,6 +122,7 @@ def temporary_server(directory: Path) -> Iterator[str]:
 def template_database(server: str) -> Iterator[str]:
     """Create a database with the schema and queues, and yield its name."""
     with temporary_database(server, "template0") as url:
+        _set_clock(url, timedelta(0))  # before the migrations, so that column defaults use it too
         with Runtime(Settings.model_validate({"database_url": SecretStr(url)})) as runtime:
             runtime.storage.migrations().up()
             runtime.messaging.wake_ups()
@@ -122,9 +134,20 @@ def temporary_database(server: str, template: str) -> Iterator[str]:
     """Copy the template to a new database, yield its URL, and drop it."""
     name = f"orderwright_test_{uuid4().hex}"
     options = {key: value for key, value in conninfo_to_dict(server).items() if key != "dbname"}
-    with connect(server, application="orderwright tests") as connection:
+    with connect(server, application=_APPLICATION) as connection:
         connection.execute(SQL("CREATE DATABASE {} TEMPLATE {}").format(Identifier(name), Identifier(template)))
         try:
+            connection.execute(SQL("ALTER DATABASE {} SET search_path = public, pg_catalog").format(Identifier(name)))
             yield f"postgresql:///{name}?{urlencode(options, quote_via=quote)}"
         finally:
             connection.execute(SQL("DROP DATABASE {} WITH (FORCE)").format(Identifier(name)))
+
+
+def _set_clock(url: str, offset: timedelta) -> None:
+    """Shift the time that all of Orderwright's SQL reads. The search path finds this function before the built-in."""
+    statement = SQL(
+        "CREATE OR REPLACE FUNCTION public.clock_timestamp() RETURNS timestamptz LANGUAGE sql VOLATILE "
+        "AS $$ SELECT pg_catalog.clock_timestamp() + make_interval(secs => {}) $$"
+    )
+    with connect(url, application=_APPLICATION) as connection:
+        connection.execute(statement.format(Literal(offset.total_seconds())))

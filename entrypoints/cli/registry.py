@@ -8,6 +8,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     breakers,
     broker,
     config_and_schemas,
+    custom_steps,
     customer_privacy,
     dashboard_users,
     demo,
@@ -36,6 +37,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     replay,
     report,
     returns,
+    rules,
     settings_commands,
     simulator,
     stock,
@@ -48,7 +50,18 @@ __all__ = ["app"]
 
 PANELS = {
     "Try it": ("demo", "dev"),
-    "Orders": ("submit", "orders", "attention", "parcels", "payments", "returns", "customers", "stock", "report"),
+    "Orders": (
+        "submit",
+        "orders",
+        "attention",
+        "steps",
+        "parcels",
+        "payments",
+        "returns",
+        "customers",
+        "stock",
+        "report",
+    ),
     "Processes": (
         "worker",
         "relay",
@@ -73,6 +86,7 @@ PANELS = {
         "broker",
         "projections",
         "replay",
+        "rules",
         "events",
         "subscriptions",
         "webhooks",

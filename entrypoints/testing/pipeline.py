@@ -3,6 +3,7 @@
 Tests get an instance of the helper from the `orderwright_pipeline` fixture.
 """
 
+from datetime import timedelta
 from time import monotonic
 from typing import TYPE_CHECKING
 from uuid import uuid4
@@ -20,6 +21,8 @@ class Pipeline:
     The pipeline never calls a real provider. Leave `payment_service` and the other `*_service` settings unset, or
     select a built-in option that makes no external calls: `manual`, `none` or `rules`, depending on the service. Any
     other value raises `Misconfigured`.
+
+    It does call your custom steps, including their URLs.
 
     To test the transactional outbox, set `outbox_url` to your application's test database. The test must really commit;
     with pytest-django, use `django_db(transaction=True)`. Django does not empty the outbox between tests, so run
@@ -54,11 +57,20 @@ class Pipeline:
         """
         self._pipeline.services.behave(**behavior)
 
+    def advance_time(self, duration: timedelta) -> None:
+        """Move the pipeline's clock forward, so that timeouts and authorizations expire. Then call `run_until_idle`.
+
+        The clock that your own code reads, such as `datetime.now()`, does not change.
+        """
+        if duration < timedelta(0):
+            raise ValueError("time cannot move backward")
+        self._pipeline.advance_time(duration)
+
     def run_until_idle(self, *, deliver: bool = True, timeout: float = 30.0) -> None:
         """Forward the outbox, run all due jobs with their retries, and update the projections.
 
         Retries run without delay, and a job that fails permanently becomes a dead letter. Timers, such as a preorder's
-        release date or the expiry of a hold, use the real clock, and this method does not wait for them.
+        release date or the timeout of a custom step, run only after `advance_time` has made them due.
 
         Args:
             deliver: If false, shipped parcels stay in transit.

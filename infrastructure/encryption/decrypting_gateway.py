@@ -24,6 +24,8 @@ from orderwright.domain.outside import (
     AssessRisk,
     AuthorizePayment,
     BuyLabel,
+    CallCustomStep,
+    CustomStepResult,
     FindLostCalls,
     LabelBought,
     LostCall,
@@ -34,14 +36,15 @@ from orderwright.domain.outside import (
     Refused,
     Request,
     RiskVerdict,
+    StepSubject,
 )
-from orderwright.domain.personal import CustomerIdentity, Person, Sealed
+from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.redaction import redact_person, redact_token
 
-_PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer)
+_PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer, CallCustomStep)
 
 
 class Gateway(Protocol):
@@ -85,10 +88,10 @@ class DecryptingGateway:
             return response
         encrypted = _encrypted_person(request)
         person = self._decrypt(encrypted)
+        if isinstance(request, CallCustomStep):
+            request = replace(request, subject=self._decrypt_results(request.subject))
         if person is None:
-            if isinstance(request, NotifyCustomer):
-                return Refused(code="no_address")
-            raise Poison("the personal data of this order was erased")
+            return self._call_after_erasure(request, before_acting)
         request = replace(request, person=person)
         if isinstance(request, NotifyCustomer) and (label_key := request.label_key):
             request = replace(request, label=run_blocking(lambda: self._read_label(label_key)))
@@ -96,15 +99,39 @@ class DecryptingGateway:
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
         return self._without_personal_data(response, request.key, encrypted.owner, person)
 
+    def _call_after_erasure(self, request: Request, before_acting: Callable[[], object]) -> Answer:
+        if isinstance(request, CallCustomStep) and request.undo:
+            return self._gateway.call(request, inquire_first=False, before_acting=before_acting)
+        if isinstance(request, NotifyCustomer):
+            return Refused(code="no_address")
+        raise Poison("the personal data of this order was erased")
+
     def _without_personal_data(self, response: Answer, key: str, owner: str, person: Person) -> Answer:
         if isinstance(response, RiskVerdict) and response.reasons:
             return replace(response, reasons=tuple(redact_person(reason, person) for reason in response.reasons))
         if isinstance(response, Refused) and not response.code.startswith(MISSING_DATA):  # which quotes no service
             return Refused(code=redact_person(response.code, person)[:500])
+        if isinstance(response, CustomStepResult):
+            reason = response.reason and redact_person(response.reason, person)
+            return replace(response, reason=reason, data=self._encrypt_data(owner, str(response.data)))
         if isinstance(response, LabelBought) and (document := response.document):
             run_blocking(lambda: self._store_label(key, owner, person, document))
             return replace(response, document=None)
         return response
+
+    def _decrypt_results(self, subject: StepSubject) -> StepSubject:
+        """Decrypt the data of earlier custom steps. That of an erased customer is omitted."""
+        with _key_store_errors():
+            data = {
+                name: self._key_store.decrypt(note) if isinstance(note, Sealed) else note.encode()
+                for name, note in subject.results.items()
+                if isinstance(note, Sealed) or note.startswith("{")
+            }
+        return replace(subject, results={name: text.decode() for name, text in data.items() if text})
+
+    def _encrypt_data(self, owner: str, data: str) -> Note:
+        with _key_store_errors():
+            return self._key_store.encrypt_note(owner, data)
 
     def _storable_calls(self, calls: Iterable[LostCall], encrypted: Sealed) -> tuple[LostCall, ...]:
         """Treat each lost call's result like a response. An erased customer's label files and texts are dropped."""
@@ -143,11 +170,17 @@ class DecryptingGateway:
         return LabelDocument(media_type=label.media_type, content=customer_key.decrypt_bytes(label.ciphertext))
 
     def _decrypt(self, encrypted: Sealed) -> Person | None:
-        try:
+        with _key_store_errors():
             person = self._key_store.decrypt_person(encrypted)
-        except StoreUnavailable as error:
-            raise Transient(f"cannot read the encryption keys for personal data: {error.reason}") from None
         return person if person is None or person.customer_id else replace(person, customer_id=encrypted.owner)
+
+
+@contextmanager
+def _key_store_errors() -> Iterator[None]:
+    try:
+        yield
+    except StoreUnavailable as error:
+        raise Transient(f"cannot read the encryption keys for personal data: {error.reason}") from None
 
 
 @contextmanager
@@ -167,7 +200,7 @@ def _redacting_errors(redact: Callable[[str], str]) -> Iterator[None]:
         raise
 
 
-def _encrypted_person(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer) -> Sealed:
+def _encrypted_person(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer | CallCustomStep) -> Sealed:
     if not isinstance(request.person, Sealed):
         raise TypeError("the request's personal data must still be encrypted when it reaches the gateway")
     return request.person

@@ -16,9 +16,11 @@ from orderwright.domain.errors import Incident, KeyExpired, Poison
 from orderwright.domain.outside import (
     NOT_OFFERED,
     Answer,
+    AssessAndPlan,
     AssessRisk,
     AuthorizePayment,
     BuyLabel,
+    CallCustomStep,
     CapturePayment,
     Carrier,
     FindLostCalls,
@@ -50,14 +52,17 @@ from orderwright.domain.outside import (
     Refused,
     Request,
     RiskAssessor,
+    RiskVerdict,
     StandDownPick,
     TrackParcel,
+    VerdictAndPlan,
     VoidPayment,
     Warehouse,
 )
+from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from orderwright.infrastructure.gateways.lost_calls import find_lost_calls
 
-_REPEATABLE = (AssessRisk, NotifyCustomer, TrackParcel, FollowPick, ReadPayments, FindLostCalls)
+_REPEATABLE = (AssessRisk, CallCustomStep, NotifyCustomer, TrackParcel, FollowPick, ReadPayments, FindLostCalls)
 _RESPONSE_TYPES: dict[type[Request], tuple[type[Answer], ...]] = {
     AuthorizePayment: (PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending),
     CapturePayment: (PaymentCaptured, Refused, Pending),
@@ -86,6 +91,7 @@ class GatewayRouter:
     carrier: Carrier
     mail: Notifier
     warehouse: Warehouse | None = None
+    custom_steps: CustomStepCaller = field(default_factory=CustomStepCaller)
     close_callbacks: tuple[Callable[[], None], ...] = ()
     cooperative_services: frozenset[str] = frozenset()
     label_defaults: Callable[[BuyLabel], BuyLabel] | None = None
@@ -128,6 +134,8 @@ class GatewayRouter:
                 return _check_response_type(request, self._warehouse().inquire(request))
             case AssessRisk() | NotifyCustomer() | TrackParcel() | FollowPick() | ReadPayments() | FindLostCalls():
                 return None
+            case CallCustomStep():
+                return None  # the shop's code is idempotent by key
             case _:
                 assert_never(request)
 
@@ -144,7 +152,7 @@ class GatewayRouter:
         for close in self.close_callbacks:
             close()
 
-    def _call(self, request: Request) -> Answer:  # noqa: PLR0911 - one case per service
+    def _call(self, request: Request) -> Answer:  # noqa: C901, PLR0911, PLR0912 - one case per service
         match request:
             case AuthorizePayment() | CapturePayment() | VoidPayment() | RefundPayment():
                 return self._call_payments(request)
@@ -156,8 +164,10 @@ class GatewayRouter:
                 return self.read_payments(request)
             case FindLostCalls():
                 return find_lost_calls(self, request)
+            case CallCustomStep():
+                return self.custom_steps.call(request)
             case AssessRisk():
-                return self.risk.assess(request)
+                return self._assess(request)
             case NotifyCustomer():
                 return self.mail.notify(request)
             case _:
@@ -168,6 +178,12 @@ class GatewayRouter:
             raise Poison("the payment adapter has no read_payment method: add one, or turn off sync_payments")
         states = {reference: read(request.order_id, reference) for reference in request.references}
         return PaymentStates(states={reference: state for reference, state in states.items() if state is not None})
+
+    def _assess(self, request: AssessRisk) -> RiskVerdict:
+        if not isinstance(request, AssessAndPlan):
+            return self.risk.assess(request)
+        steps, verdict = self.custom_steps.plan(request.subject, request.person), self.risk.assess(request)
+        return VerdictAndPlan(decision=verdict.decision, score=verdict.score, reasons=verdict.reasons, steps=steps)
 
     def _call_payments(self, request: PaymentRequest) -> Answer:
         match request:

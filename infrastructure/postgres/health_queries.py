@@ -116,6 +116,11 @@ class HealthQueries:
         """Return open orders with no job, hold or open dead letter. Recheck them, since orders advance concurrently."""
         return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN_STAGES, "limit": limit})]
 
+    def orders_with_custom_steps(self, after: str, limit: int) -> list[str]:
+        """Return the IDs above `after` of the open orders that have custom steps, as far as the projector has read."""
+        rows = self._rows("orders_with_custom_steps", {"stages": OPEN_STAGES, "after": after, "limit": limit})
+        return [order_id for (order_id,) in rows]
+
     def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
         results = self._rows("stalled_parcels", {"stages": OPEN_STAGES, "limit": limit, "silence_s": silence_s})

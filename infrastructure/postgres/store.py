@@ -143,9 +143,13 @@ class PostgresStore(PostgresJobQueue):
 
     def now(self) -> datetime:
         if not self._clock.is_fresh():
-            with self._database.connection() as connection:
-                self._clock.sync(_scalar(connection, "now"))
+            self.sync_clock()
         return self._clock.now()
+
+    def sync_clock(self) -> None:
+        """Read the database time, from which `now` extrapolates."""
+        with self._database.connection() as connection:
+            self._clock.sync(_scalar(connection, "now"))
 
     def register(self, name: str, lease: timedelta) -> LeaseOwner:
         owner = super().register(name, lease)

@@ -14,6 +14,8 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from orderwright.application.business_rules import RuleOrder
+    from orderwright.application.custom_steps.definition import CustomStep, StepResult
+    from orderwright.application.custom_steps.step_order import StepLine, StepOrder
     from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
     from orderwright.application.projections.projection import Projection, handles
     from orderwright.application.projections.table import Table
@@ -43,6 +45,7 @@ __all__ = [
     "BrokerUnavailable",
     "Client",
     "CommandRefused",
+    "CustomStep",
     "FieldError",
     "IntakeClosed",
     "Misconfigured",
@@ -57,6 +60,9 @@ __all__ = [
     "Refusal",
     "Refused",
     "RuleOrder",
+    "StepLine",
+    "StepOrder",
+    "StepResult",
     "StoreUnavailable",
     "Subscription",
     "Table",
@@ -70,6 +76,8 @@ _EXPORTS_BY_MODULE = {
         *("NotFound", "PermissionDenied", "StoreUnavailable", "Transient"),
     ),
     "application.business_rules": ("RuleOrder",),
+    "application.custom_steps.definition": ("CustomStep", "StepResult"),
+    "application.custom_steps.step_order": ("StepLine", "StepOrder"),
     "application.projections.write_batch": ("Batch",),
     "application.projections.projection": ("Projection", "handles"),
     "application.projections.table": ("Table",),

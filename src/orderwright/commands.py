@@ -14,6 +14,7 @@ from orderwright.application.commands.payments import (
 )
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
 from orderwright.application.returns.commands import (
     ApproveReturn,
     CancelReturn,
@@ -53,6 +54,7 @@ __all__ = [
     "Collection",
     "Command",
     "CommandResult",
+    "CompleteStep",
     "CreateReturn",
     "CustomsEntry",
     "DeliveryOutcome",
@@ -81,12 +83,14 @@ __all__ = [
     "Resolution",
     "ResolveCancelledReplacement",
     "ResolveParcel",
+    "RetryStep",
     "ReturnReason",
     "SetParcelDetails",
     "SettleMoneyOwed",
     "SettleReturn",
     "ShipParcel",
     "ShopChange",
+    "SkipStep",
     "Status",
     "StockChange",
     "Units",

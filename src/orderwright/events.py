@@ -98,6 +98,16 @@ from orderwright.domain.payment.events import (
     VoidStarted,
 )
 from orderwright.domain.personal import Sealed
+from orderwright.domain.planned_step import PlannedStep
+from orderwright.domain.process.custom_steps.events import (
+    CustomStepReturned,
+    CustomStepSignaled,
+    CustomStepsPlanned,
+    CustomStepStarted,
+    CustomStepTimedOut,
+    CustomStepUndone,
+    CustomStepWithdrawn,
+)
 from orderwright.domain.process.events import (
     AttentionDismissed,
     MoneyOwedSettled,
@@ -168,6 +178,13 @@ __all__ = [
     "CheckRequested",
     "ClaimOpened",
     "ContentsConfirmed",
+    "CustomStepReturned",
+    "CustomStepSignaled",
+    "CustomStepStarted",
+    "CustomStepTimedOut",
+    "CustomStepUndone",
+    "CustomStepWithdrawn",
+    "CustomStepsPlanned",
     "CustomsEntry",
     "Delivered",
     "DeliveryWithdrawn",
@@ -219,6 +236,7 @@ __all__ = [
     "PickRefused",
     "PickStarted",
     "PickWithdrawn",
+    "PlannedStep",
     "ReadyForPickup",
     "RecoveryChecked",
     "RecoveryRequested",

@@ -21,8 +21,9 @@ EXECUTABLE = {"sh", "console", "python", "sql", ""}
 # For each page: its number of executable blocks, and the files in `tests` that run them.
 # When you add a block, run it in a test or explain in NOT_RUN why no test can. Then update the number.
 TESTED = {
-    "README.md": (5, "docs/test_readme.py"),
-    "docs/how-to/business-rules.md": (1, "docs/test_application_testing.py"),
+    "README.md": (6, "docs/test_readme.py", "docs/test_custom_steps.py"),
+    "docs/how-to/business-rules.md": (2, "docs/test_application_testing.py", "docs/test_custom_steps.py"),
+    "docs/how-to/custom-steps.md": (3, "docs/test_custom_steps.py"),
     "docs/how-to/custom-integrations.md": (3, "docs/test_custom_integrations.py"),
     "docs/how-to/dashboard.md": (6, "docs/test_development_server.py", "docs/test_back_office.py"),
     "docs/how-to/email.md": (1, "docs/test_providers.py", "infrastructure/gateways/mail/test_rendering.py"),

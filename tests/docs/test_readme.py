@@ -24,7 +24,7 @@ await_event() {{
 
 @pytest.mark.e2e
 def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
-    [example] = README.blocks("python")
+    example = README.blocks("python")[0]
     (tmp_path / "first_order.py").write_text(example, encoding="utf-8")
     TUTORIAL.write_files(tmp_path)
     _install, start, first_order = README.shell_blocks_under("Quick start")

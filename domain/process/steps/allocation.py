@@ -13,6 +13,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import CancelReason, Order
 from orderwright.domain.process import warehouse_selection
+from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.scheduling import release_date
@@ -46,7 +47,7 @@ def backordered_stock(view: OrderView) -> set[str]:
 
 def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     placed, order = require_placed(view), view.order
-    if order.holds:
+    if order.holds or blocks(view, "allocate"):
         return _pause_backorders(view, context)
     if (due := release_date(view)) and context.now < due:
         return StepResult(again_after=due - context.now)

@@ -1,10 +1,11 @@
-"""Steps that cancel an order, close an order, and handle the expiry of an order hold or a payment authorization."""
+"""Steps that cancel an order, close an order, and handle the expiry of a hold, an authorization or a custom step."""
 
 from collections.abc import Sequence
 
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.scheduling import AUTHORIZATION, SURPLUS
@@ -16,6 +17,7 @@ from orderwright.domain.process.steps.context import (
     on_payment,
     parcel_stock,
 )
+from orderwright.domain.process.steps.custom_steps import time_out
 from orderwright.domain.process.steps.surplus_acceptance import accept_owed
 from orderwright.domain.process.warehouse_selection import Warehouse
 
@@ -35,6 +37,8 @@ def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    if key.part >= FIRST_TIMER_PART:
+        return time_out(view, key, context)
     if key.part == AUTHORIZATION:
         return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
     expired = next((hold for hold in view.order.holds.values() if hold.ordinal == key.ordinal), None)

@@ -9,6 +9,7 @@ from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps import (
     allocation,
     cancel_and_close,
+    custom_steps,
     manual_responses,
     notifications,
     parcels,
@@ -267,8 +268,26 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         runs_while_blocked=True,
         implied_by=Step.AUTHORIZE,
     ),
+    Step.CUSTOM: StepDefinition(
+        description="run a custom step",
+        dependency="step",
+        begin=custom_steps.begin_custom,
+        conclude=custom_steps.conclude_custom,
+        runs_while_blocked=True,
+        failure_blocks_order=False,  # `scheduling` holds back the steps that follow it
+        implied_by=Step.RISK,
+    ),
+    Step.UNDO: StepDefinition(
+        description="undo a custom step",
+        dependency="step",
+        begin=custom_steps.begin_undo,
+        conclude=custom_steps.conclude_undo,
+        runs_while_blocked=True,
+        failure_blocks_order=False,
+        implied_by=Step.RISK,
+    ),
     Step.EXPIRE: StepDefinition(
-        description="expire a hold or an authorization",
+        description="expire a hold, an authorization or a wait",
         begin=cancel_and_close.begin_expire,
         runs_while_blocked=True,
     ),

@@ -7,13 +7,15 @@ for the result of the earlier call. The gateway rejects an amount of zero, so th
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
+from msgspec.structs import asdict
+
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.order.events import HOLD_RULE_ACTOR
-from orderwright.domain.order.holds import RuleHold, generated_name
+from orderwright.domain.order.holds import RuleHold, generated_name, rule_holds
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value, value_handed_over, value_ordered
@@ -21,6 +23,7 @@ from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView, extend
 from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, first_authorization_due, to_capture
+from orderwright.domain.process.steps import custom_steps
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -39,7 +42,7 @@ from orderwright.domain.streams import fulfillment_id, payment_stream
 from orderwright.domain.values import Money
 
 
-def begin_risk(view: OrderView, key: JobKey, _context: Context) -> StepResult:
+def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
     placed = require_placed(view)
     request = outside.AssessRisk(
         key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
@@ -48,6 +51,8 @@ def begin_risk(view: OrderView, key: JobKey, _context: Context) -> StepResult:
         total=placed.total,
         country=placed.country,
     )
+    if context.policy.has_custom_steps:
+        request = outside.AssessAndPlan(**asdict(request), subject=custom_steps.current_subject(view))
     return StepResult(request=request)
 
 
@@ -69,6 +74,8 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
         changes += on_order(
             held, PlaceHold(reason=reason, note=hold.reason, by=HOLD_RULE_ACTOR, at=context.now, name=name)
         )
+    if changes and isinstance(response, outside.VerdictAndPlan):
+        changes += custom_steps.plan(after(view, changes), response.steps, context)
     return StepResult(changes=changes)
 
 
@@ -77,7 +84,7 @@ def _new_rule_holds(view: OrderView, context: Context) -> list[RuleHold]:
     order, rule = view.order, context.policy.hold_rule
     if rule is None or order.risk is not None or order.is_ending() or not view.has_unshipped_goods():
         return []
-    earlier = {RuleHold(reason=hold.rule_reason, name=hold.name if hold.is_named else "") for hold in order.all_holds}
+    earlier = rule_holds(order)
     return [hold for hold in rule(order) if hold not in earlier]
 
 

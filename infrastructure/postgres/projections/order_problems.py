@@ -2,15 +2,13 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import Any
 
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
-from orderwright.application.projections.order_problems import dated_items, is_routine
+from orderwright.application.projections.order_problems import ROUTINE_BY_CONTENT, dated_items, is_routine
 from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.table import Table
 from orderwright.application.projections.write_batch import SqlRowStore
-from orderwright.domain.process import StepSucceeded
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
@@ -26,7 +24,7 @@ class Attention(Projection):
     name = "attention"
     built_in = True
     categories = ORDER_CATEGORIES
-    decoded_types = frozenset[type[Any]]({StepSucceeded})
+    decoded_types = ROUTINE_BY_CONTENT
     watched = Table("attention_orders_v1", {"order_id": "text"}, key=["order_id"])
     items = Table(
         "attention_items_v1",

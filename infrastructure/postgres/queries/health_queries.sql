@@ -108,7 +108,17 @@ WHERE NOT EXISTS (
             WHERE (d.order_id, d.step, d.part, d.ordinal) = (r.order_id, r.step, r.part, r.ordinal)
               AND d.kind = 'run' AND d.state = 'discarded')))
   AND NOT EXISTS (SELECT FROM events e WHERE e.stream = 'order-' || p.order_id AND e.type = 'OrderClosed')
-ORDER BY p.order_id
+-- An order that waits for a custom step needs no job, so such orders must not use up the limit.
+ORDER BY EXISTS (SELECT FROM events e WHERE e.stream = 'process-' || p.order_id AND e.type = 'CustomStepStarted'),
+    p.order_id
+LIMIT %(limit)s
+
+-- name: orders_with_custom_steps
+SELECT s.order_id
+FROM order_summary_v1 s
+WHERE s.stage = ANY (%(stages)s::text[]) AND s.order_id > %(after)s
+  AND EXISTS (SELECT FROM events e WHERE e.stream = 'process-' || s.order_id AND e.type = 'CustomStepsPlanned')
+ORDER BY s.order_id
 LIMIT %(limit)s
 
 -- Searches the newest orders of each final stage using the stage index, or all of them if `newest` is NULL.

@@ -77,7 +77,8 @@ def record_payments(draft: Draft) -> None:
 
 def _record_authorization(draft: Draft, call: Call) -> None:
     view, now, answer = draft.view, draft.context.now, call.answer
-    if view.order.risk is None and not view.payment.authorizations:
+    # The assessment also plans the custom steps, so with those it must run again.
+    if view.order.risk is None and not view.payment.authorizations and not draft.context.policy.has_custom_steps:
         reasons = ("passed before the database was restored",)
         draft.apply(on_order(view, orders.RecordRisk(decision="approve", score=0, reasons=reasons, at=now)))
     if draft.view.payment.remainder() > 0:

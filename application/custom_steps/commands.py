@@ -1,0 +1,180 @@
+"""Commands that end the wait of a custom step, skip the step, or run it again."""
+
+from dataclasses import dataclass
+from typing import Any
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
+from orderwright.application.commands.result import TooLate
+from orderwright.application.commands.validation import positive, required_note
+from orderwright.application.custom_steps.definition import encode_data
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
+from orderwright.domain.personal import Note
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.custom_steps import signals
+from orderwright.domain.process.custom_steps.events import CustomStepSignaled, CustomStepWithdrawn
+from orderwright.domain.process.steps.context import Changes
+from orderwright.domain.process.steps.custom_steps import record
+
+
+@dataclass(frozen=True, kw_only=True)
+class _StepCommand(OrderCommand):
+    name: str
+    parcel: int | None = None
+
+    def validate(self) -> dict[str, object]:
+        if not is_valid_name(self.name):
+            raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
+        return {} if self.parcel is None else {"parcel": positive(self.parcel, "parcel")}
+
+    def _require_current(self, view: OrderView, parcel: int) -> None:
+        if reason := signals.obsolete_reason(view, self.name, parcel):
+            raise TooLate(reason)
+
+    def _is_subject_of(self, event: CustomStepSignaled | CustomStepWithdrawn) -> bool:
+        return event.name == self.name and self.parcel in {None, event.parcel}
+
+
+@dataclass(frozen=True, kw_only=True)
+class CompleteStep(_StepCommand):
+    """Report the outcome of a custom step, which ends its wait.
+
+    The report may arrive before the step starts, or twice. After a cancellation, its status is `too_late`.
+
+    Args:
+        order_id: The shop's order ID.
+        name: The step's name.
+        parcel: The parcel's number, for a step before `dispatch` of an order with several parcels.
+        data: A JSON object of at most 64 kB, stored encrypted for `undo` and later steps.
+        refused: The reason, if the step failed. The order then waits for an operator.
+        step_key: The key that `run` received. It replaces `parcel`, and a report for an earlier run is `too_late`.
+    """
+
+    operation = "complete_step"
+    records = (CustomStepSignaled,)
+
+    data: dict[str, Any] | None = None
+    refused: str | None = None
+    step_key: str | None = None
+
+    def validate(self) -> dict[str, object]:
+        try:
+            encode_data(self.data)
+        except ValueError as error:
+            raise CommandRefused(str(error), field="data") from None
+        if self.refused is None:
+            return super().validate()
+        if self.data:
+            raise CommandRefused("a refusal has a reason but no data; omit one of the two", field="data")
+        return super().validate() | {"refused": required_note(self.refused, "refused")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        parcel = self._parcel(view)
+        self._require_current(view, parcel)
+        run = view.process.custom_steps.run(self.name, parcel)
+        outcome = signals.outcome_of(run)
+        if outcome == "skipped":
+            raise TooLate("the order has continued without the step")
+        if outcome == "done" and self.refused:
+            raise CommandRefused(f"the step {self.name} is already done; hold or cancel the order instead")
+        if outcome == "done" and self.data and not _has_text(run.data, self._text(), context):
+            raise CommandRefused(f"the step {self.name} is already done, with other data", field="data")
+        if outcome == "done" or (
+            outcome == "refused" and self.refused and _has_text(run.refusal, self.refused, context)
+        ):
+            return ()
+        event = CustomStepSignaled(
+            name=self.name,
+            parcel=parcel,
+            outcome="refused" if self.refused else "done",
+            by=context.actor,
+            note=context.encrypt(view, self._text()),
+            at=context.now,
+        )
+        return record(view, event)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        event = earlier.find(CustomStepSignaled)[0]
+        is_same_outcome = (event.outcome == "refused") == bool(self.refused)
+        is_same_run = self._is_subject_of(event) and self._parcel(earlier.before) == event.parcel
+        return is_same_run and is_same_outcome and _has_text(event.note, self._text(), context)
+
+    def _parcel(self, view: OrderView) -> int:
+        if self.step_key is None:
+            return signals.find_parcel(view, self.name, self.parcel)
+        parcel, number = signals.parse_key(view, self.name, self.step_key)
+        if self.parcel not in {None, parcel}:
+            raise CommandRefused("the step's key belongs to another parcel", field="parcel")
+        if number != view.process.custom_steps.run(self.name, parcel).number:
+            raise TooLate("the run with this key was withdrawn")
+        return parcel
+
+    def _text(self) -> str:
+        return self.refused or encode_data(self.data)
+
+
+@dataclass(frozen=True, kw_only=True)
+class SkipStep(_StepCommand):
+    """Let an order continue without a custom step, or without the step's failing `undo`.
+
+    Args:
+        order_id: The shop's order ID.
+        name: The step's name.
+        parcel: The parcel's number, for a step before `dispatch` of an order with several parcels.
+        note: The reason (required), stored in the order's history.
+    """
+
+    operation = "skip_step"
+    records = (CustomStepSignaled,)
+
+    note: str
+
+    def validate(self) -> dict[str, object]:
+        return super().validate() | {"note": required_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        parcel = signals.find_parcel(view, self.name, self.parcel)
+        run = view.process.custom_steps.run(self.name, parcel)
+        if run.status == "skipped":
+            return ()
+        if run.status != "undoing":
+            self._require_current(view, parcel)
+        if run.status == "done":
+            raise TooLate("the step is already done")
+        note = context.encrypt(view, self.note)
+        event = CustomStepSignaled(
+            name=self.name, parcel=parcel, outcome="skipped", by=context.actor, note=note, at=context.now
+        )
+        return record(view, event)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return self._is_subject_of(earlier.find(CustomStepSignaled)[0])
+
+
+@dataclass(frozen=True, kw_only=True)
+class RetryStep(_StepCommand):
+    """Undo a custom step that was refused or timed out, and run it again with a new key.
+
+    Args:
+        order_id: The shop's order ID.
+        name: The step's name.
+        parcel: The parcel's number, for a step before `dispatch` of an order with several parcels.
+    """
+
+    operation = "retry_step"
+    records = (CustomStepWithdrawn,)
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        parcel = signals.find_parcel(view, self.name, self.parcel)
+        self._require_current(view, parcel)
+        return record(view, signals.retry(view, self.name, parcel, by=context.actor, at=context.now))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return self._is_subject_of(earlier.find(CustomStepWithdrawn)[0])
+
+
+def _has_text(stored: Note, text: str, context: CommandContext) -> bool:
+    """Compare a stored note with `text`. An erased note matches any text."""
+    if isinstance(stored, str) or context.key_store is None:
+        return stored == text
+    return context.key_store.decrypt(stored) in {None, text.encode()}

@@ -1,0 +1,62 @@
+"""Describe the custom steps of one order, and list the unfinished steps of all open orders."""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import Any
+
+import msgspec
+
+from orderwright.application.api.models import OrderStep
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.ports.encryption import Decryptor
+from orderwright.application.ports.store import EventReader
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.custom_steps import progress
+from orderwright.domain.process.custom_steps.progress import Task
+
+PAGE_SIZE = 200
+
+OrdersWithSteps = Callable[[str, int], Sequence[str]]
+"""Given (after, limit), returns the IDs of the open orders that have custom steps, in ascending order."""
+
+
+def order_steps(view: OrderView, keys: Decryptor | None = None) -> tuple[OrderStep, ...]:
+    """Return the order's steps. They include their data and reported refusals only if `keys` is given."""
+    return tuple(_describe(view, task, keys) for task in progress.tasks(view))
+
+
+def unfinished_steps(store: EventReader, find_orders: OrdersWithSteps) -> Iterator[OrderStep]:
+    """Yield the steps of open orders that are not finished."""
+    for view in open_orders(store, find_orders):
+        yield from (
+            _describe(view, task, None) for task in progress.tasks(view) if not progress.is_finished(view, task)
+        )
+
+
+def open_orders(store: EventReader, find_orders: OrdersWithSteps) -> Iterator[OrderView]:
+    """Yield the open orders that have custom steps, reading one page at a time."""
+    after = ""
+    while order_ids := find_orders(after, PAGE_SIZE):
+        yield from (view for view in read_views(store, order_ids) if not view.order.closed)
+        after = order_ids[-1]
+
+
+def _describe(view: OrderView, task: Task, keys: Decryptor | None) -> OrderStep:
+    run, data = task.run, None
+    if keys and run.data:
+        with suppress(msgspec.DecodeError):  # the placeholder of erased data
+            data = msgspec.json.decode(keys.decrypt_note(run.data), type=dict[str, Any])
+    reason = run.reason or (keys.decrypt_note(run.refusal) if keys else "")
+    return OrderStep(
+        order_id=decode_id(view.order_id),
+        name=task.step.name,
+        before=task.step.before,
+        parcel=task.parcel or None,
+        status=run.status,
+        key=run.started.key if run.started else None,
+        started_at=run.started.at if run.started else None,
+        deadline=run.started.deadline if run.started else None,
+        reason=(reason or None) if run.status == "refused" else None,
+        data=data,
+    )

@@ -1,0 +1,21 @@
+"""The stored definition of a custom step, which both an event and a service response contain."""
+
+from typing import Literal
+
+from msgspec import Struct
+
+Point = Literal["authorize", "allocate", "dispatch", "close"]
+"""The built-in step that a custom step precedes, in pipeline order."""
+TimeoutAction = Literal["hold", "cancel", "continue"]
+
+
+class PlannedStep(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """A custom step as it was defined when the order was checked. The worker finds its code by `name`."""
+
+    name: str
+    before: Point
+    has_run: bool = False
+    has_undo: bool = False
+    personal_data: bool = False
+    timeout_s: float | None = None
+    on_timeout: TimeoutAction = "hold"

@@ -1,0 +1,119 @@
+"""Events of an order's custom steps. They are stored in the order's process stream."""
+
+from datetime import datetime
+from typing import Literal
+
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.personal import Note
+from orderwright.domain.planned_step import PlannedStep, TimeoutAction
+from orderwright.domain.values import Units
+
+WithdrawalCause = Literal["cancelled", "changed", "retried"]
+
+
+class CustomStepsPlanned(TimelineEvent, frozen=True, kw_only=True):
+    """These custom steps apply to the order, in addition to any that were planned earlier."""
+
+    steps: tuple[PlannedStep, ...]
+    at: datetime
+
+    def summary(self) -> str:
+        return ", ".join(f"{step.name} before {step.before}" for step in self.steps)
+
+
+class _StepEvent(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    name: str
+    parcel: int
+    at: datetime
+
+    def subject(self) -> str:
+        return f"step {self.name}" + (f" of parcel {self.parcel}" if self.parcel else "")
+
+
+class CustomStepStarted(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A custom step started. `parcel` is 0 for a step of the whole order.
+
+    `calls` is false if the step only waits. `address` (the number of address changes), `country` and `units` describe
+    the order that the step received.
+    """
+
+    key: str
+    calls: bool
+    address: int
+    country: str
+    units: tuple[Units, ...] = ()
+    deadline: datetime | None = None
+
+    def summary(self) -> str:
+        deadline = f", due by {format_time(self.deadline)}" if self.deadline else ""
+        return f"{self.subject()} {'started' if self.calls else 'is waiting'}{deadline}"
+
+
+class CustomStepReturned(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The call of a custom step ended. The outcome `unknown` means that the step had ended before the call succeeded.
+
+    `reason` explains a refusal, without personal data. `note` holds the step's data as JSON.
+    """
+
+    outcome: Literal["done", "pending", "refused", "unknown"]
+    reason: str = ""
+    note: Note = ""
+
+    def summary(self) -> str:
+        texts = {"pending": "is waiting", "refused": f"refused ({self.reason})", "unknown": "is no longer called"}
+        return f"{self.subject()} {texts.get(self.outcome, self.outcome)}"
+
+
+class CustomStepSignaled(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A person or another system reported the outcome of a custom step, or an operator skipped it.
+
+    `note` holds the data as JSON if the outcome is `done`, and otherwise the reason.
+    """
+
+    outcome: Literal["done", "refused", "skipped"]
+    by: str
+    note: Note = ""
+
+    def summary(self) -> str:
+        return f"{self.subject()} {'skipped' if self.outcome == 'skipped' else f'reported as {self.outcome}'}"
+
+
+class CustomStepTimedOut(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A custom step did not finish by its deadline. `action` is what happens to the order."""
+
+    action: TimeoutAction
+
+    def summary(self) -> str:
+        effect = {"hold": "waits", "cancel": "is cancelled", "continue": "continues"}[self.action]
+        return f"{self.subject()} timed out, and the order {effect}"
+
+
+class CustomStepWithdrawn(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A started custom step no longer applies. Unless `cause` is `cancelled`, it starts again with a new key."""
+
+    cause: WithdrawalCause
+    needs_undo: bool
+    by: str = ""
+
+    def summary(self) -> str:
+        cause = {"cancelled": "a cancellation", "changed": "a change of the order", "retried": "a retry"}[self.cause]
+        return f"{self.subject()} withdrawn because of {cause}"
+
+
+class CustomStepUndone(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The `undo` of a withdrawn custom step succeeded."""
+
+    def summary(self) -> str:
+        return f"{self.subject()} undone"
+
+
+RunEvent = (
+    CustomStepStarted
+    | CustomStepReturned
+    | CustomStepSignaled
+    | CustomStepTimedOut
+    | CustomStepWithdrawn
+    | CustomStepUndone
+)
+CustomStepEvent = CustomStepsPlanned | RunEvent

@@ -1,0 +1,133 @@
+"""Derive which custom steps an order still needs, which of them stop it, and which must be withdrawn."""
+
+from collections.abc import Iterator
+from typing import NamedTuple, get_args
+
+from orderwright.domain.planned_step import PlannedStep, Point
+from orderwright.domain.process.custom_steps.events import WithdrawalCause
+from orderwright.domain.process.custom_steps.state import Run
+from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import Units, subtract_units
+
+POINTS: tuple[Point, ...] = get_args(Point)
+_ORDINALS_PER_RUN = 1_000
+
+
+class Task(NamedTuple):
+    """A planned step for the order (`parcel` is 0) or for one parcel. `position` is its index in the plan."""
+
+    step: PlannedStep
+    position: int
+    parcel: int
+    run: Run
+
+    @property
+    def ordinal(self) -> int:
+        """The ordinal of the current run's jobs."""
+        return self.run.number * _ORDINALS_PER_RUN + self.position
+
+    @property
+    def label(self) -> str:
+        return self.step.name + (f" of parcel {self.parcel}" if self.parcel else "")
+
+
+def tasks(view: OrderView) -> Iterator[Task]:
+    """Yield the order's tasks. One that never started is omitted once its order or parcel has ended."""
+    steps = view.process.custom_steps
+    for position, step in enumerate(steps.planned):
+        for parcel in physical_parcels(view) if step.before == "dispatch" else (0,):
+            task = Task(step, position, parcel, steps.run(step.name, parcel))
+            if task.run.started or not (view.order.closed or is_cancelled(view, parcel) or _has_left(view, parcel)):
+                yield task
+
+
+def task_of(view: OrderView, parcel: int, ordinal: int) -> Task | None:
+    """Return the task of a job, or None if the job belongs to an earlier run."""
+    return next((task for task in tasks(view) if (task.parcel, task.ordinal) == (parcel, ordinal)), None)
+
+
+def physical_parcels(view: OrderView) -> list[int]:
+    """Return the numbers of the parcels that hold goods, as opposed to digital products."""
+    return [number for number, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse]
+
+
+def step_key(view: OrderView, task: Task) -> str:
+    """Return the run's idempotency key. A restored database produces the same key again."""
+    subject = fulfillment_id(view.order_id, task.parcel) if task.parcel else view.order_id
+    return f"{subject}:step:{task.step.name}:{task.run.number}"
+
+
+def blocks(view: OrderView, point: Point, parcel: int = 0) -> bool:
+    """Return whether a step at this point or an earlier one is unfinished. Without `parcel`, all parcels count."""
+    if not view.process.custom_steps.planned:
+        return False
+    points = POINTS[: POINTS.index(point) + 1]
+    return any(
+        task.step.before in points and (not parcel or task.parcel in {0, parcel}) and not is_finished(view, task)
+        for task in tasks(view)
+    )
+
+
+def is_finished(view: OrderView, task: Task) -> bool:
+    return task.run.status in {"done", "skipped", "cancelled"} and withdrawal_cause(view, task) is None
+
+
+def is_calling(view: OrderView, task: Task) -> bool:
+    """Return whether a worker may be calling the step now. Its undo and its next run must wait for that call."""
+    return task.run.calling and (Step.CUSTOM, task.parcel, task.ordinal) not in view.process.failed
+
+
+def awaits_signal(view: OrderView) -> bool:
+    """Return whether a step waits for a person or another system, and so needs no job."""
+    return any(task.run.status in {"waiting", "refused", "timed_out"} for task in tasks(view))
+
+
+def withdrawal_cause(view: OrderView, task: Task) -> WithdrawalCause | None:
+    """Return why a started run must be withdrawn, or None if it still applies."""
+    if task.run.started is None or task.run.status in {"undoing", "cancelled"} or view.order.closed:
+        return None
+    if is_cancelled(view, task.parcel):
+        return "cancelled"
+    return "changed" if _is_outdated(view, task) else None
+
+
+def is_cancelled(view: OrderView, parcel: int) -> bool:
+    """Return whether the parcel is cancelled, or for 0, whether all of the order is."""
+    return view.fulfillments[parcel].stood_down if parcel else not (view.order.assignments or view.order.to_plan())
+
+
+def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
+    """Return the parcel's units, or for 0, all units that are not cancelled."""
+    if parcel:
+        return view.fulfillments[parcel].units
+    lines = view.order.placed.lines if view.order.placed else ()
+    ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
+    return subtract_units(ordered, view.order.cancelled)
+
+
+def _has_left(view: OrderView, parcel: int) -> bool:
+    return bool(parcel) and (view.fulfillments[parcel].handed_over or view.fulfillments[parcel].leaving)
+
+
+def _is_outdated(view: OrderView, task: Task) -> bool:
+    """Return whether the step decides about another destination or other goods than it received.
+
+    A finished step stays valid if units are only removed. No step is undone for goods that have shipped.
+    """
+    order, step, started = view.order, task.step, task.run.started
+    if started is None or order.placed is None or task.run.status == "skipped" or not view.has_unshipped_goods():
+        return False
+    if _has_left(view, task.parcel) or (step.has_undo and not task.parcel and _has_shipped_goods(view)):
+        return False
+    if started.country != order.placed.country or (step.personal_data and started.address != order.address):
+        return True
+    if not started.calls:
+        return False
+    units = units_of(view, task.parcel)
+    return bool(subtract_units(units, started.units) if task.run.status == "done" else units != started.units)
+
+
+def _has_shipped_goods(view: OrderView) -> bool:
+    return any(_has_left(view, number) for number in physical_parcels(view))

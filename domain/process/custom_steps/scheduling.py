@@ -1,0 +1,51 @@
+"""Scheduling rules for custom steps: when a step is called, undone and timed out."""
+
+from collections.abc import Iterator
+
+from orderwright.domain.process.custom_steps.progress import POINTS, Task, blocks, is_calling, tasks, withdrawal_cause
+from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.surplus import owed_surplus
+
+FIRST_TIMER_PART = 2
+"""The `part` of a step's `expire` job is this number plus the parcel's number."""
+
+
+def dependency_name(step_name: str) -> str:
+    """Return the name of a custom step's circuit breaker and call pool."""
+    return f"step:{step_name}"
+
+
+def custom_step_jobs(view: OrderView, *, can_close: bool) -> Iterator[DesiredJob]:
+    """Yield the jobs of the order's custom steps. `can_close` says whether only these steps keep the order open."""
+    for task in tasks(view):
+        run, cause = task.run, withdrawal_cause(view, task)
+        needs_result = run.calling and not cause and run.status in {"running", "timed_out"}
+        if needs_result or is_calling(view, task):
+            yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
+        elif cause or run.status == "undoing":
+            yield _job(view, task, Step.UNDO, calls=task.step.has_undo)
+        elif run.status == "planned" and _can_start(view, task, can_close=can_close):
+            yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
+        is_timed = run.status in {"running", "waiting"} and not (cause or view.order.cancelling)
+        if is_timed and run.started and run.started.deadline:
+            key = JobKey(view.order_id, Step.EXPIRE, FIRST_TIMER_PART + task.parcel, task.ordinal)
+            yield DesiredJob(key, run.started.deadline)
+
+
+def _job(view: OrderView, task: Task, step: Step, *, calls: bool) -> DesiredJob:
+    key = JobKey(view.order_id, step, task.parcel, task.ordinal)
+    return DesiredJob(key, dependency=dependency_name(task.step.name) if calls else "")
+
+
+def _can_start(view: OrderView, task: Task, *, can_close: bool) -> bool:
+    order, payment, point = view.order, view.payment, task.step.before
+    if point != POINTS[0] and blocks(view, POINTS[POINTS.index(point) - 1], task.parcel):
+        return False
+    if point == "close":
+        return can_close
+    if order.holds or order.cancelling or payment.needs_sync() or owed_surplus(view):
+        return False
+    if order.risk is None and view.has_unshipped_goods():
+        return False
+    return point != "allocate" or payment.authorized is not None or order.plans > 0

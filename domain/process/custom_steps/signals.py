@@ -1,0 +1,77 @@
+"""Decide what a signal from a person or another system does to a custom step. Raises `CommandRefused`."""
+
+from datetime import datetime
+
+from orderwright.domain.errors import CommandRefused, NotFound
+from orderwright.domain.process.custom_steps import progress
+from orderwright.domain.process.custom_steps.events import CustomStepWithdrawn
+from orderwright.domain.process.custom_steps.progress import Task
+from orderwright.domain.process.custom_steps.state import Run
+from orderwright.domain.process.order_view import OrderView
+
+
+def find_parcel(view: OrderView, name: str, parcel: int | None) -> int:
+    """Return the parcel that a signal refers to, or 0 for the whole order."""
+    planned = {step.name: step for step in view.process.custom_steps.planned}
+    if name not in planned:
+        if parcel is None and view.order.risk is None:  # the steps are not planned yet, or are planned again
+            return 0
+        raise NotFound(f"the order has no step {name!r}; its steps: {', '.join(planned) or 'none'}", field="name")
+    if planned[name].before != "dispatch":
+        if parcel is not None:
+            raise CommandRefused(f"the step {name} belongs to the whole order; omit the parcel", field="parcel")
+        return 0
+    parcels = progress.physical_parcels(view)
+    if parcel is None:
+        # A repeated signal for one parcel must never complete the parcel that replaced it.
+        if len(parcels) > 1:
+            numbers = ", ".join(map(str, parcels))
+            raise CommandRefused(f"the step {name} runs for each parcel; choose one of {numbers}", field="parcel")
+        return parcels[0] if parcels else 0
+    if parcel not in parcels:
+        raise NotFound(f"the order has no parcel {parcel}", field="parcel")
+    return parcel
+
+
+def parse_key(view: OrderView, name: str, key: str) -> tuple[int, int]:
+    """Return the parcel and the run number in a step's idempotency key."""
+    for task in progress.tasks(view):
+        prefix, _, number = key.rpartition(":")
+        is_own = task.step.name == name and progress.step_key(view, task).rpartition(":")[0] == prefix
+        if is_own and number in map(str, range(1, task.run.number + 1)):
+            return task.parcel, int(number)
+    raise NotFound(f"the step {name} of this order has no such key", field="step_key")
+
+
+def find_task(view: OrderView, name: str, parcel: int) -> Task | None:
+    return next((task for task in progress.tasks(view) if (task.step.name, task.parcel) == (name, parcel)), None)
+
+
+def obsolete_reason(view: OrderView, name: str, parcel: int) -> str:
+    """Return why the step no longer takes a result, or an empty string if it does."""
+    task, run = find_task(view, name, parcel), view.process.custom_steps.run(name, parcel)
+    is_cancelling = view.order.cancelling and view.order.is_ending() and not view.handed_over()
+    if is_cancelling or progress.is_cancelled(view, parcel) or run.status == "cancelled":
+        return f"{'the parcel' if parcel else 'the order'} is cancelled"
+    if run.status == "undoing" or (task and progress.withdrawal_cause(view, task)):
+        return "this run of the step was withdrawn, and the step will run again"
+    if task is None and (parcel or view.order.closed):
+        return "the parcel has shipped" if parcel else "the order is closed"
+    return ""
+
+
+def outcome_of(run: Run) -> str:
+    """Return the status that the run has, or will have because of an early signal."""
+    return "done" if run.signaled_early and run.status in {"planned", "running"} else run.status
+
+
+def retry(view: OrderView, name: str, parcel: int, *, by: str, at: datetime) -> CustomStepWithdrawn:
+    """Withdraw a refused or timed-out run, so that the step runs again."""
+    task = find_task(view, name, parcel)
+    if task is None or task.run.status not in {"refused", "timed_out"}:
+        status = view.process.custom_steps.run(name, parcel).status
+        raise CommandRefused(f"only a refused or timed-out step can run again, and the status of {name} is {status}")
+    if progress.is_calling(view, task):
+        raise CommandRefused(f"a worker is still calling the step {name}; wait for the result, or skip the step")
+    needs_undo = task.step.has_undo and task.run.started is not None
+    return CustomStepWithdrawn(name=name, parcel=parcel, cause="retried", needs_undo=needs_undo, by=by, at=at)

@@ -1,0 +1,109 @@
+"""The state of an order's custom steps, rebuilt from their events."""
+
+from collections.abc import Mapping
+from typing import Literal, assert_never
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from orderwright.domain.personal import Note
+from orderwright.domain.planned_step import PlannedStep
+from orderwright.domain.process.custom_steps.events import (
+    CustomStepEvent,
+    CustomStepReturned,
+    CustomStepSignaled,
+    CustomStepsPlanned,
+    CustomStepStarted,
+    CustomStepTimedOut,
+    CustomStepUndone,
+    CustomStepWithdrawn,
+    RunEvent,
+)
+
+Status = Literal["planned", "running", "waiting", "done", "skipped", "refused", "timed_out", "undoing", "cancelled"]
+
+
+class Run(Struct, frozen=True, kw_only=True):
+    """The current run of one step, for the order or for one parcel.
+
+    - `number`: counts the runs. Each has its own idempotency key.
+    - `calling`: the call has started, and its result is not recorded. A signal can end the run before that.
+    - `signaled_early`: the run was reported as done before it started, so it makes its call but does not wait.
+    - `repeats`: another run follows the undo.
+    - `reason`, `refusal`: why the call refused the order, and why a signal did. The latter is encrypted.
+    """
+
+    number: int = 1
+    status: Status = "planned"
+    started: CustomStepStarted | None = None
+    calling: bool = False
+    signaled_early: bool = False
+    repeats: bool = False
+    reason: str = ""
+    refusal: Note = ""
+    data: Note = ""
+
+
+class CustomSteps(Struct, frozen=True, kw_only=True):
+    """The planned steps, and their runs by (name, parcel). Signals can create a run before its step is planned."""
+
+    planned: tuple[PlannedStep, ...] = ()
+    runs: Mapping[tuple[str, int], Run] = field(default_factory=dict)
+
+    def run(self, name: str, parcel: int) -> Run:
+        """Return the run. A signal that arrived before the order had parcels applies to the first run of each."""
+        return self.runs.get((name, parcel)) or self.runs.get((name, 0)) or Run()
+
+
+def evolve(steps: CustomSteps, event: CustomStepEvent) -> CustomSteps:
+    """Return the state after applying `event`."""
+    if isinstance(event, CustomStepsPlanned):
+        return replace(steps, planned=steps.planned + event.steps)
+    run = _evolve_run(steps.run(event.name, event.parcel), event)
+    return replace(steps, runs={**steps.runs, (event.name, event.parcel): run})
+
+
+def _evolve_run(run: Run, event: RunEvent) -> Run:
+    match event:
+        case CustomStepStarted():
+            status: Status = "running" if event.calls else "done" if run.signaled_early else "waiting"
+            return replace(run, status=status, started=event, calling=event.calls)
+        case CustomStepReturned():
+            return _apply_result(replace(run, calling=False), event)
+        case CustomStepSignaled():
+            return _apply_signal(run, event)
+        case CustomStepTimedOut():
+            return replace(run, status="skipped" if event.action == "continue" else "timed_out")
+        case CustomStepWithdrawn():
+            run = replace(run, status="undoing", calling=False, repeats=event.cause != "cancelled")
+            return run if event.needs_undo else _after_undo(run)
+        case CustomStepUndone():
+            return _after_undo(run)
+        case _:
+            assert_never(event)
+
+
+def _apply_result(run: Run, event: CustomStepReturned) -> Run:
+    """Apply the call's result, unless a signal has already ended the run."""
+    run = replace(run, data=run.data or event.note)
+    if run.status not in {"running", "timed_out"} or event.outcome == "unknown":
+        return run
+    if event.outcome != "pending":
+        return replace(run, status=event.outcome, reason=event.reason)
+    if run.signaled_early:
+        return replace(run, status="done")
+    return replace(run, status="waiting") if run.status == "running" else run
+
+
+def _apply_signal(run: Run, event: CustomStepSignaled) -> Run:
+    if run.status == "undoing":  # only a skip is recorded
+        return _after_undo(run)
+    if event.outcome != "done":
+        return replace(run, status=event.outcome, reason="", refusal=event.note if event.outcome == "refused" else "")
+    if run.started is None:
+        return replace(run, status="planned", signaled_early=True, data=event.note)
+    return replace(run, status="done", data=event.note or run.data)
+
+
+def _after_undo(run: Run) -> Run:
+    return Run(number=run.number + 1) if run.repeats else replace(run, status="cancelled")

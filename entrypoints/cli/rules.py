@@ -1,0 +1,83 @@
+"""`orderwright rules preview`: try a hold rule or custom steps on past orders."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
+
+if TYPE_CHECKING:
+    from orderwright.application.queries.rule_preview import OrderPreview
+
+app = group("rules", "Try your hold rule and custom steps on past orders.")
+
+COLUMNS = ["order_id", "placed_at", "change", "name", "reason"]
+_ORDERS, _DIFFERENT, _ERROR = "orders", "different", "error"
+
+
+@command(app, "preview", data=True)
+def preview(
+    cli: Cli,
+    *,
+    first: Annotated[str, typer.Option("--from", metavar="DATE", help="first day on which the orders were placed")],
+    last: Annotated[str | None, typer.Option("--to", metavar="DATE", help="last day (default: today)")] = None,
+    hold_rule: Annotated[
+        str | None, typer.Option(metavar="MODULE:FUNCTION", help="try this rule instead of the setting hold_rule")
+    ] = None,
+    step: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="MODULE:NAME", help="add this step, or replace the configured one of its name; repeatable"
+        ),
+    ] = None,
+) -> int:
+    """List the past orders that the hold rule and the custom steps would treat differently. This changes nothing.
+
+    Each order is evaluated as it was at its first fraud check, and compared with the holds and steps that it got then.
+    The command calls the rule and the `when` functions, but never `run` or `undo`. It exits with 1 if one of them fails.
+    """
+    from orderwright.application.business_rules import HoldRule, check_rule
+    from orderwright.application.custom_steps.definition import load_steps
+    from orderwright.application.queries.rule_preview import RulePreview
+    from orderwright.application.reports.period import Period
+
+    try:
+        period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))
+    except CommandRefused as error:
+        raise Usage(f"--{error}") from None
+    if path := hold_rule or cli.settings.hold_rule:
+        check_rule("hold_rule", path)
+    steps = load_steps(cli.settings.custom_steps) | load_steps(step or ())
+    counts = Counter[str]()
+    with cli.runtime() as runtime:
+        query = RulePreview(
+            store=runtime.queries.event_log,
+            keys=runtime.queries.key_store,
+            hold_rule=HoldRule(path) if path else None,
+            steps=list(steps.values()),
+        )
+        cli.rows(_rows(query.orders(period), counts), COLUMNS, empty="no differences")
+    total, different = counts.pop(_ORDERS, 0), counts.pop(_DIFFERENT, 0)
+    cli.echo(f"{different} of {total} orders from {period.first} to {period.last} would be treated differently")
+    for label, count in sorted(counts.items()):
+        cli.echo(f"  {label}: {count}")
+    return REFUSED if counts[_ERROR] else OK
+
+
+def _rows(orders: Iterable["OrderPreview"], counts: Counter[str]) -> Iterator[dict[str, Any]]:
+    """Yield one row for each difference, and count the orders by kind of difference."""
+    for order in orders:
+        labels = {_ORDERS} | {f"{item.change} {item.name}".strip() for item in order.differences}
+        if order.differences:
+            labels.add(_DIFFERENT)
+        if order.skipped:
+            labels.add(f"not compared ({order.skipped})")
+        counts.update(labels)
+        for difference in order.differences:
+            yield {"order_id": order.order_id, "placed_at": order.placed_at, **difference._asdict()}
