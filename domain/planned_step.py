@@ -17,5 +17,5 @@ class PlannedStep(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=Fals
     has_run: bool = False
     has_undo: bool = False
     personal_data: bool = False
-    timeout_s: float | None = None
+    timeout_s: int | None = None
     on_timeout: TimeoutAction = "hold"

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import timedelta
 from inspect import iscoroutinefunction, signature
+from math import ceil
 from typing import Any, Literal, Self, get_args
 
 import msgspec
@@ -110,7 +111,7 @@ def planned(step: CustomStep) -> PlannedStep:
         has_run=step.run is not None,
         has_undo=step.undo is not None,
         personal_data=bool(step.personal_data),
-        timeout_s=step.timeout.total_seconds() if step.timeout else None,
+        timeout_s=ceil(step.timeout.total_seconds()) if step.timeout else None,
         on_timeout=step.on_timeout,
     )
 

@@ -3,6 +3,7 @@
 from collections import Counter
 from datetime import timedelta
 
+from tests.checker.custom_step_model import WAITING_STATES, fold_steps
 from tests.checker.event_log import NON_ORDER_CATEGORIES
 from tests.checker.evidence import Evidence, Row, parse_timestamp
 from tests.checker.reference_model import fold
@@ -72,7 +73,7 @@ def _unexplained_after_close(types: list[str]) -> list[str]:
 
 
 def open_orders(evidence: Evidence) -> dict[str, str]:
-    """Map each open order to a description of its jobs and holds, which is empty if the order is stuck."""
+    """Map each open order to a description of its jobs, holds and waits, which is empty if the order is stuck."""
     runs: dict[str, list[str]] = {}
     for row in evidence.rows("step_runs"):
         runs.setdefault(row["order_id"], []).append("{step}/{part}/{ordinal} is {state}".format(**row))
@@ -81,7 +82,9 @@ def open_orders(evidence: Evidence) -> dict[str, str]:
         model = fold(order_id, events)
         if model.outcome is None:
             held = [f"held for {reason}" for reason in model.holds]
-            pending[order_id] = ", ".join([*runs.get(order_id, []), *held])
+            steps = fold_steps(events).runs.items()
+            waits = [f"step {name}/{part} is {run.state}" for (name, part), run in steps if run.state in WAITING_STATES]
+            pending[order_id] = ", ".join([*runs.get(order_id, []), *held, *waits])
     return pending
 
 

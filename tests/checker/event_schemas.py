@@ -50,6 +50,7 @@ REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "ot
 STEPS = {
     *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "cancel", "void"),
     *("refund", "refund_label", "return_label", "pick", "ship", "stand_down", "sync", "recover", "expire", "close"),
+    *("custom", "undo"),
 }
 RUN = {"step": STEPS, "part": "amount", "ordinal": "count"}
 ENCRYPTED = {"owner": "key", "text": "nonblank"}
@@ -325,6 +326,47 @@ SHAPES |= {
     "ReturnLabelPurchased": {**_RETURN, **SHAPES["LabelPurchased"], "tracking_url": "text"},
     "ReturnLabelFailed": {**_RETURN, **FAILURE},
     **dict.fromkeys(("ReturnLabelRefunded", "ReturnLabelCallNotDone"), _RETURN | RESPONSE),
+}
+_CUSTOM_STEP = {"name": "key", "parcel": "amount", "at": "timestamp"}
+_TIMEOUT_ACTIONS = {"hold", "cancel", "continue"}
+_PLANNED_STEP = {
+    "name": "key",
+    "before": {"authorize", "allocate", "dispatch", "close"},
+    **dict.fromkeys(("has_run?", "has_undo?", "personal_data?"), "flag"),
+    "timeout_s?": "count",
+    "on_timeout?": _TIMEOUT_ACTIONS,
+}
+SHAPES |= {
+    "CustomStepsPlanned": {"steps": [_PLANNED_STEP], "at": "timestamp"},
+    "CustomStepStarted": {
+        **_CUSTOM_STEP,
+        "key": "nonblank",
+        "calls": "flag",
+        "address": "amount",
+        "country": "country",
+        "units?": [UNITS],
+        "deadline?": "timestamp",
+    },
+    "CustomStepReturned": {
+        **_CUSTOM_STEP,
+        "outcome": {"done", "pending", "refused", "unknown"},
+        "reason?": "nonblank",
+        "note?": "text or encrypted",
+    },
+    "CustomStepSignaled": {
+        **_CUSTOM_STEP,
+        "outcome": {"done", "refused", "skipped"},
+        "by": "nonblank",
+        "note?": "text or encrypted",
+    },
+    "CustomStepTimedOut": {**_CUSTOM_STEP, "action": _TIMEOUT_ACTIONS},
+    "CustomStepWithdrawn": {
+        **_CUSTOM_STEP,
+        "cause": {"cancelled", "changed", "retried"},
+        "needs_undo": "flag",
+        "by?": "nonblank",
+    },
+    "CustomStepUndone": _CUSTOM_STEP,
 }
 SHAPES_2: dict[str, dict[str, Any]] = {
     "OrderPlaced": {

@@ -7,6 +7,7 @@ state, such as hold reasons and idempotency keys.
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from tests.checker.custom_step_model import step_violations
 from tests.checker.evidence import Event
 from tests.checker.reference_model import parcel_kind
 
@@ -444,6 +445,7 @@ def _stock_rules(events: Sequence[Event]) -> Iterator[str]:
 def _process_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR0912 - one case per event
     done: set[tuple[str, int, int]] = set()
     failed: set[tuple[str, int, int]] = set()
+    yield from step_violations(events)
     for event in events:
         if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"}:
             continue
