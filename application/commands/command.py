@@ -30,6 +30,12 @@ class CommandContext(Context, frozen=True, kw_only=True):
     dry_run: bool
     linked: Mapping[str, OrderView] = {}
     """The orders that `OrderCommand.linked_orders` named, by ID. An order that does not exist has an empty view."""
+    history: Sequence[RecordedEvent] = ()
+    """The order's events, for comparing a repeated request with details that the order's state does not keep."""
+
+    def recorded(self, kind: type[T]) -> list[T]:
+        """Return the order's stored events of one type, oldest first."""
+        return [row.event for row in self.history if isinstance(row.event, kind)]
 
     def known_warehouse(self, warehouse: str) -> str:
         """Return the ID of a configured warehouse. Refuse any other, because no order could use its stock."""
@@ -80,6 +86,8 @@ class OrderCommand(ABC):
     """Whether the command can add stock. The handler then schedules stock allocation for the backordered orders."""
     links_replacements: ClassVar[bool] = False
     """Whether all direct and indirect replacements of the order count as linked orders."""
+    explanations: ClassVar[tuple[str, ...]] = ("note",)
+    """The fields that only explain a request. A repeat may differ in them; its result says that they were not stored."""
 
     order_id: str
 
@@ -101,7 +109,10 @@ class OrderCommand(ABC):
 
     @abstractmethod
     def decide(self, view: OrderView, context: CommandContext, /) -> Changes:
-        """Return the events to append. Called again after a version conflict."""
+        """Return the events to append. Called again after a version conflict.
+
+        Return none only if the order already has the request's data. Apply or refuse a request with other data.
+        """
 
     def status(self, change: Transition, /) -> Status:
         """Classify the outcome of `decide`."""

@@ -41,9 +41,7 @@ class FlagShopChange(OrderCommand):
         return {"change": one_of(ShopChange, self.change, "change")}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        owner = require_placed(view).person.owner
-        key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
-        revision = key.digest(ascii(self.revision))[:16] if key else ""
+        revision = self._revision_hash(view, context)
         known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
         review, by, now = needs_review(view, self.change), context.actor, context.now
         if known or not (review or (self.change.suggests_refund and has_shipped(view))):
@@ -56,5 +54,15 @@ class FlagShopChange(OrderCommand):
             changes += hold_replacements(context.linked.values(), event.summary(), by, now)
         return changes
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return earlier.find(ShopChangeDetected)[0].change is self.change
+    def notice(self, after: OrderView) -> str:
+        recorded = any(event.change is self.change for event in after.process.shop_changes)
+        return "" if recorded else "this change needs no review, so it was not recorded"
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        event = earlier.find(ShopChangeDetected)[0]
+        return event.change is self.change and self._revision_hash(earlier.before, context) in {"", event.revision}
+
+    def _revision_hash(self, view: OrderView, context: CommandContext) -> str:
+        owner = require_placed(view).person.owner
+        key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
+        return key.digest(ascii(self.revision))[:16] if key else ""

@@ -32,7 +32,7 @@ from orderwright.application.commands.result import (
     StockChange,
     TooLate,
 )
-from orderwright.application.commands.stock import ReceiveStock
+from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.application.commands.stock_changes import Booking, StockAddition, StockLoss, at_other_warehouses
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
@@ -124,17 +124,10 @@ class CommandHandler:
             dry_run=dry_run,
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
             linked=linked,
+            history=history,
         )
         if earlier:
-            if not command.matches(earlier, context):
-                raise KeyConflict(
-                    f"{key!r} was already used for a different {command.operation} request "
-                    f"on order {command.order_id}; use a new key",
-                    field="key",
-                )
-            too_late = command.status(earlier) is Status.TOO_LATE
-            status = Status.TOO_LATE if too_late else Status.DUPLICATE
-            return CommandResult(status=status, awaited=_awaited(view), notice=command.notice(view))
+            return _repeated_result(command, key, earlier, view, context)
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
@@ -166,7 +159,7 @@ class CommandHandler:
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
             waiting = _waiting_orders(context.stock, others) if others else []
-            result = _order_result(command, change, waiting)
+            result = _order_result(command, change, waiting, context)
             _require_effect(result.effect, expect)
             if context.dry_run or not change.events:
                 return result
@@ -186,14 +179,15 @@ class CommandHandler:
             processes.stock_stream(part.warehouse, encode_id(part.sku)): (part, _meta(part, key, actor))
             for part in (command.parts() if isinstance(command, StockBatchCommand) else [command])
         }
+        notice = "the reason of the first request is kept" if isinstance(command, AdjustStock) else ""
         if not (missing := self._not_booked(parts, key)):
-            return CommandResult(status=Status.DUPLICATE)
+            return CommandResult(status=Status.DUPLICATE, notice=notice)
         delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
         try:
             booking = self._change_stock(missing, delay, expect, dry_run=dry_run)
         except CommandRefused:
             if not self._not_booked(missing, key):  # a concurrent call with this key took the units
-                return CommandResult(status=Status.DUPLICATE)
+                return CommandResult(status=Status.DUPLICATE, notice=notice)
             raise
         if not booking.requests:
             return CommandResult(status=Status.NO_CHANGE)
@@ -263,18 +257,46 @@ def _waiting_orders(book: StockBook, other_warehouses: Mapping[str, Sequence[str
     return list(dict.fromkeys([*book.newly_fillable_orders(0), *elsewhere]))
 
 
-def _order_result(command: OrderCommand, change: Transition, replanned: Sequence[str]) -> CommandResult:
+def _repeated_result(
+    command: OrderCommand, key: str, earlier: Transition, view: OrderView, context: CommandContext
+) -> CommandResult:
+    if not command.matches(earlier, context):
+        raise KeyConflict(
+            f"{key!r} was already used for a different {command.operation} request "
+            f"on order {command.order_id}; use a new key",
+            field="key",
+        )
+    if command.status(earlier) is Status.TOO_LATE:
+        return CommandResult(status=Status.TOO_LATE, awaited=_awaited(view))
+    notice = _notice(command, view, [event for _, event in earlier.events], context)
+    return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view), notice=notice)
+
+
+def _order_result(
+    command: OrderCommand, change: Transition, replanned: Sequence[str], context: CommandContext
+) -> CommandResult:
     status, effect = command.status(change), Effect()
     if status is Status.APPLIED:
         other_orders = tuple(sorted(map(decode_id, replanned)))
         effect = replace(command.effect(change), stock=_stock_changes(change.events), other_orders=other_orders)
+    stored = [event for _, event in change.events] or [e for kind in command.records for e in context.recorded(kind)]
     return CommandResult(
         status=status,
         effect=effect,
         events=_names(change.events),
         awaited=_awaited(change.after),
-        notice=command.notice(change.after),
+        notice="" if status is Status.TOO_LATE else _notice(command, change.after, stored, context),
     )
+
+
+def _notice(command: OrderCommand, after: OrderView, events: Sequence[Any], context: CommandContext) -> str:
+    """Return the command's notice, and name each of its explanations that none of the events contains."""
+    parts = [command.notice(after)]
+    for name in command.explanations:
+        stored = (context.decrypt(getattr(event, name, "")) for event in events)
+        if (text := getattr(command, name, "")) and text not in stored:
+            parts.append(f"this {name} was not stored")
+    return "; ".join(filter(None, parts))
 
 
 def _awaited(view: OrderView) -> tuple[str, ...]:

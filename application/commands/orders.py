@@ -39,6 +39,7 @@ class CancelOrder(OrderCommand):
 
     operation = "cancel"
     records = (orders.CancellationRequested, orders.CancellationRefused)
+    explanations = ("reason", "note")
 
     lines: Lines | None = None
     reason: CancelReason = CancelReason.CUSTOMER

@@ -22,6 +22,8 @@ from orderwright.domain.process.steps.surplus_acceptance import accept_cancelled
 from orderwright.domain.process.surplus import cancelled_surplus
 from orderwright.domain.values import Money, by_line
 
+_UNKNOWN_CODE = "bounced"
+
 
 class Collection(StrEnum):
     """How to resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount."""
@@ -49,6 +51,7 @@ class RefundOrder(OrderCommand):
 
     operation = "refund"
     records = (payments.RefundPromised, OutsideRefundApproved)
+    explanations = ("reason", "note")
 
     lines: Lines | None = None
     shipping: bool = False
@@ -118,10 +121,15 @@ class WithdrawRefund(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         note = context.encrypt(view, self.note)
-        return on_payment(
+        changes = on_payment(
             view,
             payments.SettleRefund(number=self.number, how="withdrawn", by=context.actor, note=note, at=context.now),
         )
+        if not changes and all(
+            share.state != "withdrawn" for share in view.payment.refunds[self.number].shares.values()
+        ):
+            raise CommandRefused(f"refund {self.number} was already paid, so it cannot be withdrawn", field="number")
+        return changes
 
     def effect(self, change: Transition) -> Effect:
         amounts = [event.amount for event in change.find(payments.RefundSettled)]
@@ -145,13 +153,26 @@ class RecordRefundBounced(OrderCommand):
     records = (payments.RefundBounced,)
 
     reference: str
-    code: str = "bounced"
+    code: str = _UNKNOWN_CODE
 
     def validate(self) -> dict[str, object]:
         return {"reference": self.reference.strip(), "code": parse_note(self.code, "code")}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return on_payment(view, payments.RecordBounced(reference=self.reference, code=self.code, at=context.now))
+        changes = on_payment(view, payments.RecordBounced(reference=self.reference, code=self.code, at=context.now))
+        for number, refund in () if changes else view.payment.refunds.items():
+            for share in (share for share in refund.shares.values() if share.reference == self.reference):
+                if share.state == "pending":
+                    raise CommandRefused(
+                        f"refund {number} is pending at the payment provider; read its result with "
+                        "`orderwright payments sync`"
+                    )
+                earlier = [event.code for event in context.recorded(payments.RefundBounced) if event.number == number]
+                if self.code not in {_UNKNOWN_CODE, share.code, *earlier}:
+                    raise CommandRefused(
+                        f"refund {number} is already recorded as failed with another code", field="code"
+                    )
+        return changes
 
     def effect(self, change: Transition) -> Effect:
         events = change.find(payments.RefundBounced)
@@ -159,7 +180,8 @@ class RecordRefundBounced(OrderCommand):
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         event = earlier.find(payments.RefundBounced)[0]
-        return earlier.before.payment.refunds[event.number].shares[event.fulfillment_id].reference == self.reference
+        share = earlier.before.payment.refunds[event.number].shares[event.fulfillment_id]
+        return share.reference == self.reference and self.code in {_UNKNOWN_CODE, event.code}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -225,6 +247,10 @@ class CollectPayment(OrderCommand):
             return accept_cancelled(view, settlement, context, by=context.actor, note=note)
         if self.how is Collection.AGAIN:
             return unpaid_parcels.reauthorize(view, by=context.actor, note=note, now=context.now)
+        settled = context.recorded(payments.ParcelSettled)
+        if settled and settled[-1].how != how and not unpaid_parcels.unpaid_parcel_numbers(view):
+            recorded = "paid elsewhere" if settled[-1].how == "elsewhere" else "written off"
+            raise CommandRefused(f"the amount is already recorded as {recorded}, which cannot be changed", field="how")
         return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:

@@ -134,7 +134,7 @@ class CommandResult:
     refusal: TooLate | None = field(default=None, compare=False)
     """Why the status is `too_late`, such as a closed order. None if the rejection was stored as an event."""
     notice: str = field(default="", compare=False)
-    """Text for people about what the command did not do, such as the holds that remain after a release."""
+    """Text for people about what the command did not do, such as a hold that remains or a note that was not stored."""
 
     @property
     def applied(self) -> bool:

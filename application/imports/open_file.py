@@ -42,6 +42,8 @@ def open_order_file(
     encoding: str | None = None,
 ) -> Iterator[OrderFile]:
     """Open a regular file. `shop` or `mapping` overrides the detection. Raises `CommandRefused` or `OSError`."""
+    if (mapping or shop != "orderwright") and not read_start(path):
+        raise CommandRefused("the export is empty (0 bytes); export the orders again")
     with closing(RecordGroups()) as groups:
         file: OrderFile
         try:

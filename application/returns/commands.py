@@ -105,7 +105,8 @@ class CreateReturn(OrderCommand):
         requested, view = earlier.find(returns.ReturnRequested)[0], earlier.before
         same_units = (by_line(requested.units), requested.unbilled) == (self._quantities(view), self._is_unbilled(view))
         options = bool(earlier.find(returns.ReturnApproved)), bool(earlier.find(returns.ReturnLabelRequested))
-        return same_units and options == (self.approve, self.label)
+        same_details = requested.reason is self.reason and self.warehouse in {"", requested.warehouse}
+        return same_units and same_details and options == (self.approve, self.label)
 
     def _quantities(self, view: OrderView) -> Counter[int]:
         return by_line(as_units(self.lines)) or self._available(view)
@@ -296,6 +297,8 @@ class ReceiveReturn(SettlingCommand):
                 "in the received quantity",
                 field="damaged",
             )
+        if not (restocked or written_off):
+            self._require_same_receipt(context)
         receipt = returns.Receive(
             number=self.number,
             restocked=restocked,
@@ -317,6 +320,17 @@ class ReceiveReturn(SettlingCommand):
 
     def _number(self, _view: OrderView) -> int:
         return self.number
+
+    def _require_same_receipt(self, context: CommandContext) -> None:
+        """Refuse a request that has no units left to receive and contradicts the return's last receipt."""
+        receipts = [event for event in context.recorded(returns.ReturnReceived) if event.number == self.number]
+        for last in receipts[-1:]:
+            if bool(last.restocked) != self.restock or self.warehouse not in {"", last.warehouse}:
+                raise CommandRefused(
+                    f"return {self.number} was already received at {last.warehouse}, and its units were "
+                    f"{'restocked' if last.restocked else 'written off'}; if that is wrong, correct the stock with "
+                    "`orderwright stock adjust`"
+                )
 
     def _warehouse(self, view: OrderView) -> str:
         return self.warehouse or view.returns.require(self.number).opened.warehouse

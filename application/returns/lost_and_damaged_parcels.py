@@ -103,6 +103,7 @@ class ResolveParcel(SettlingCommand):
         claim, view = earlier.find(returns.ClaimOpened)[0], earlier.before
         return (
             self.parcel in {None, claim.parcel}
+            and self.problem in {None, claim.problem}
             and by_line(claim.units) == self._quantities(view)
             and bool(earlier.find(returns.ReturnReceived)) == self.restock
             and super().matches(earlier, context)

@@ -17,7 +17,7 @@ from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.returns.replacement import Replacement
-from orderwright.domain.process.returns.settlement import Terms, settle
+from orderwright.domain.process.returns.settlement import Terms, could_deduct, settle
 from orderwright.domain.process.steps.context import Changes, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
@@ -116,9 +116,14 @@ class SettlingCommand(OrderCommand):
     def _has_terms_of(self, settled: ReturnSettled, view: OrderView, context: CommandContext) -> bool:
         if (settled.resolution, settled.fee) != (self.resolution, self.fee):
             return False
+        paid = context.linked.get(view.paid_order_id(), view)
+        own = [c for c in paid.returns.credits if (c.order_id, c.number) == (view.order_id, settled.number)]
+        if settled.already_refunded or any(credit.deducted or credit.deducted_external for credit in own):
+            if self.earlier_refunds is EarlierRefunds.IGNORE:
+                return False
+        elif self.earlier_refunds is EarlierRefunds.DEDUCT and could_deduct(view, paid, settled):
+            return False
         if not settled.replacement_id:
-            credited = context.linked.get(view.paid_order_id(), view).returns.credits
-            own = [c for c in credited if (c.order_id, c.number) == (view.order_id, settled.number)]
             return any(credit.shipping for credit in own) == self.shipping
         if settled.replacement_id != self._replacement_id(view, settled.number):
             return False

@@ -93,13 +93,13 @@ def request(command: RequestCancellation, order: Order) -> Sequence[OrderEvent]:
 
 def _request_for_lines(command: RequestCancellation, order: Order) -> Sequence[OrderEvent]:
     """Request a partial cancellation, merged with any that is already pending."""
-    if order.cancelling and order.is_ending():
-        return []
     remaining = open_units(order, command.handed_over)
     cancellable, requested = by_line(remaining), by_line((*order.cancelling_units, *command.units))
     for line, quantity in sorted(requested.items()):
         if quantity > cancellable[line]:
             raise CommandRefused(_quantity_error(order, line, cancellable[line]), field="line")
+    if order.cancelling and order.is_ending():
+        return []
     if requested == cancellable:
         requested = Counter()  # all open units: cancel the whole order, which also clears its holds
     skus = {units.line: units.sku for units in remaining}

@@ -53,7 +53,9 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
                 failed = result.status == "too_late"
                 applied += result.applied
                 unchanged += not (result.applied or failed)
-                notable = dry_run or not result.applied or result.effect.other_orders or result.effect.owed
+                notable = (
+                    dry_run or not result.applied or result.effect.other_orders or result.effect.owed or result.notice
+                )
                 message = describe(result, duplicate) if notable else ""
             if message and (dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
                 cli.echo(f"{label(row)}: {message}")

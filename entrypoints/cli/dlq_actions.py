@@ -91,6 +91,10 @@ def resolve(
     """Record whether an external service call with an unknown outcome took effect. Check with the service first."""
     if happened is None:
         raise Usage("specify either --happened with --reference, or --did-not-happen")
+    if not happened and (captured or reference.strip() not in {"", "lost", "returned"}):
+        raise Usage(
+            "--did-not-happen allows no --captured, and no --reference except `lost` or `returned` for a parcel"
+        )
     operator = current_operator(reason)
     with cli.runtime() as runtime:
         outcome = runtime.dead_letter_manager().resolve(dead_letter_id, happened, reference, operator, taken=captured)

@@ -92,7 +92,9 @@ class OrderFileOptions:
                 "--id-prefix, --sku-from-name and --include-unpaid apply only to files exported from a shop "
                 "platform such as Shopify; name the platform with --from"
             )
-        return False
+        # An empty JSON Lines file is valid, but an empty table is a failed export.
+        is_table = path and not self.shop and path.suffix.lower() in {".csv", ".tsv", ".xlsx"}
+        return bool(path and is_table and not path.stat().st_size)
 
     @contextmanager
     def open(self, cli: Cli, source: "Path | FileIO", *, demo: bool = False) -> "Iterator[OrderFile]":

@@ -76,6 +76,8 @@ def _print_stop_reason(cli: Cli, report: "SubmitReport") -> None:
             f"{report.unknown} orders were sent but not confirmed, so they may not have been stored; submit the file "
             "again (duplicates are skipped)"
         )
+    if not (report.read or report.stopped or report.interrupted):
+        cli.echo("warning: the input contains no orders")
     if report.stopped:
         cli.echo(f"stopped: {report.stopped}")
     if report.interrupted:

@@ -76,14 +76,15 @@ def report(cli: Cli, subject: str, result: "CommandResult", *, dry_run: bool, du
 def describe(result: "CommandResult", duplicate: str = "") -> str:
     """Describe a result on one line. `duplicate` replaces the default text for a repeated key."""
     events = ", ".join(dict.fromkeys(result.events))
+    unchanged = "nothing changed" if result.notice else "nothing to do"
     match result.status:
         case "too_late":
             reason = result.refusal or "everything has already shipped"
             return f"too late, {reason}" + (f" ({events})" if events else "")
         case "duplicate":
-            text = duplicate or "already done with this key, nothing to do"
+            text = duplicate or f"already done with this key, {unchanged}"
         case "no_change":
-            text = "nothing to do"
+            text = unchanged
         case _:
             text = f"{events} ({result.effect})" if str(result.effect) else events
     if result.effect.unbilled:

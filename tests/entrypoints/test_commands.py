@@ -237,6 +237,7 @@ def test_show_includes_the_amount_paid_at_checkout(shop, cli):
 def test_mistyped_arguments_are_reported(cli):
     for line, code, message in (
         ("orders list --stage sent", 2, "must be one of placed, approved"),
+        ("dlq resolve 1 --did-not-happen --reference pi_1 --reason checked", 2, "no --reference"),
         ("stock receive MAIN cup 2.000 --delivery d", 2, "thousands"),
         ("stock adjust MAIN cup -2.000 --reason lost", 2, "thousands"),
         ("stock adjust MAINE cup 2 --reason found", 0, "MAINE is not in the settings"),

@@ -80,6 +80,15 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
     return on_returns(view, returns.Settle(settled=settled)) + compensation
 
 
+def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bool:
+    """Return whether there are earlier refunds that would have reduced this compensation."""
+    if settled.resolution is Resolution.NONE or (settled.refunded and not settled.refunded.amount):
+        return False
+    return bool(
+        refunded_by_line(view) & by_line(settled.units) or require_placed(paid).round_down(_earlier_amount(paid))
+    )
+
+
 def _require_known_payment(paid: OrderView) -> None:
     if paid.payment.has_open_dispute():
         raise CommandRefused(

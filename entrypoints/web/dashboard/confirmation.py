@@ -120,8 +120,10 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
     if result.refusal:
         raise CommandRefused(f"Too late: {result.refusal.reason}")
     notice = f" {result.notice[:1].upper()}{result.notice[1:]}." if result.notice else ""
+    if result.status is Status.NO_CHANGE and notice:
+        return replace(success, message=f"Nothing changed.{notice}", is_warning=True)
     if result.status in _NOT_APPLIED:
-        return replace(success, message=_NOT_APPLIED[result.status] + notice, is_warning=True)
+        return replace(success, message=_NOT_APPLIED[result.status], is_warning=True)
     message, summary = success.message, describe(result.effect, action)
     if result.status is Status.DUPLICATE:  # after a double click, the browser shows only this second response
         message = "This form was already submitted and was not applied again."

@@ -132,7 +132,7 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
 
     def dry_run() -> Preview | Redirect:
         if "confirmed" in form and (record := manager.get(dead_letter_id)).state is DeadLetterState.CONCLUDED:
-            message = f"Already resolved by {record.noted_by}. The order's timeline shows the outcome."
+            message = f"Already resolved by {record.noted_by}, so this request changed nothing. The order's timeline shows the outcome."
             return Redirect(message, "dead_letter", {"dead_letter_id": dead_letter_id}, is_warning=True)
         effect = manager.preview_resolution(dead_letter_id, happened=happened, reference=reference, taken=captured)
         summary = f"Record: {'; '.join(effect)}"

@@ -40,6 +40,17 @@ def shipments(operator):
     return json.loads(operator.run("report shipments --json --from 2000-01-01 --to 2090-01-01").stdout)
 
 
+@pytest.mark.parametrize("arguments", ["a.csv", "a.XLSX --dry-run", "a.json --from shopify", "a --from woocommerce"])
+def test_an_export_of_zero_bytes_is_an_error(operator, tmp_path, arguments):
+    (tmp_path / arguments.split()[0]).touch()
+    assert "the export is empty" in operator.run(f"submit {tmp_path}/{arguments}", 1).stderr
+
+
+def test_empty_json_lines_succeed_with_a_warning(operator, tmp_path):
+    (tmp_path / "orders.jsonl").touch()
+    assert "the input contains no orders" in operator.run(f"submit {tmp_path}/orders.jsonl").stderr
+
+
 def test_csv_and_json_are_one_order(operator, submit):
     assert submit(shopify_rows(), "--dry-run")["totals"] == {"GBP": 4995}
     assert submit(shopify_rows({"Id": "6.79848E+12"})) == {"accepted": 1}
