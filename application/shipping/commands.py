@@ -64,6 +64,10 @@ class _WarehouseReport(OrderCommand):
                 f"parcel {doubtful[0]} was cancelled after it could have been packed: specify which parcel you mean",
                 field="parcel",
             )
+        if not numbers and any(parcel.stood_down for parcel in view.fulfillments.values()):
+            raise CommandRefused(
+                "the order's parcels were cancelled; if one of them left anyway, specify its number", field="parcel"
+            )
         if len(numbers) != 1:
             raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one", field="parcel")
         return numbers[0]
