@@ -46,7 +46,8 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     shipped = record_shipped(
         after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
     )
-    return changes + shipped
+    changes += shipped
+    return changes + _name_carrier(after(view, changes), number, context, by=by, carrier=carrier)
 
 
 def correct_tracking(
@@ -71,6 +72,15 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
     """Return whether a report names another tracking number or carrier than the recorded ones."""
     shown = parcel.as_shipped()
     return tracking not in {"", shown.tracking} or carrier.casefold() not in {"", shown.carrier.casefold()}
+
+
+def _name_carrier(view: OrderView, number: int, context: Context, *, by: str, carrier: str) -> Changes:
+    """Record the carrier of a first report that kept the label's tracking number, if the label names another."""
+    shown = view.fulfillments[number].as_shipped()
+    if not (shown.tracking and has_other_tracking(shown, "", carrier)):
+        return ()
+    named = fulfillments.TrackingCorrected(tracking=shown.tracking, carrier=carrier, by=by, at=context.now)
+    return on_fulfillment(view, number, fulfillments.Record(event=named))
 
 
 def _require_same_shipment(

@@ -143,3 +143,13 @@ def test_cancelled_surplus_can_be_charged_while_the_order_has_a_backorder(stocke
     stocked.do(c.CollectPayment("o1"))
 
     assert (sum(stocked.amounts("captures")), findings(stocked, stocked.evidence())) == (666 + 499 + 3000, [])
+
+
+def test_a_report_that_names_only_a_carrier_records_it_and_can_be_repeated(stocked):
+    stocked.submit()
+    report = c.ShipParcel("o1", parcel=1, carrier="van")
+    stocked.do(report, key="first")
+
+    assert stocked.view("o1").fulfillments[1].carrier == "van"
+    assert (stocked.do(report, key="first").status, stocked.do(report).status) == ("duplicate", "no_change")
+    assert findings(stocked, stocked.evidence()) == []
