@@ -108,7 +108,7 @@ def _check_parcels(oracle: Oracle, records: ProviderRecords) -> Iterator[Finding
 
 
 def _check_stock(oracle: Oracle) -> Iterator[Finding]:
-    """Check that shipped stock matches the handovers, and that closed orders reserve no stock."""
+    """Check that shipped stock matches the units that left, and that closed orders reserve no stock."""
     for stream, stock in sorted(oracle.stocks.items()):
         for name in stock.allocated:
             if oracle.orders[name.partition("+")[0]].closed:
@@ -117,11 +117,6 @@ def _check_stock(oracle: Oracle) -> Iterator[Finding]:
             if oracle.orders[order_id].closed:
                 yield stream, f"{order_id} is closed and still queued"
     shipped = sum(stock.shipped for stock in oracle.stocks.values())
-    handed_over = sum(
-        sum(parcel.units.values())
-        for order in oracle.orders.values()
-        for parcel in order.parcels.values()
-        if parcel.state in ("shipped", "delivered")
-    )
-    if shipped != handed_over:
-        yield "stock", f"{shipped} units were shipped from stock, {handed_over} are with the carrier"
+    left = sum(parcel.to_deduct for order in oracle.orders.values() for parcel in order.parcels.values())
+    if shipped != left:
+        yield "stock", f"{shipped} units were shipped from stock, {left} are with the carrier"

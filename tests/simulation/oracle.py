@@ -97,6 +97,10 @@ class Oracle:
                 order_model.apply(self.orders[identity.partition("+")[0]], stream, event)
         except InvariantViolation as violation:
             self.report(stream, f"{name} (version {recorded.version}): {violation}")
+        if name == "UnitsRestored":
+            warehouse = self.orders[identity.partition("+")[0]].parcels[identity].warehouse
+            for units in event.units:
+                self.stocks[f"stock-{warehouse}+{units.sku}"].restored[identity] += units.quantity
 
     def _check_append(self, request: AppendRequest, result: AppendResult) -> None:
         """Check that an accepted append came from the latest claimant of its runs."""

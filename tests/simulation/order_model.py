@@ -28,6 +28,9 @@ class Parcel:
     `pending_key`: the idempotency key of the call in progress.
     `cancel_rejected`: the warehouse rejected the cancellation of the pick.
     `sent_anyway`: the parcel shipped although it was cancelled.
+    `removed`: the units that were cancelled or taken out, and have not left.
+    `surplus`: the units that left unplanned, and were not accepted as a shipment.
+    `to_deduct`: how many units left, except those that a person was asked to write off.
     """
 
     units: dict[str, int] = field(default_factory=dict)
@@ -39,6 +42,9 @@ class Parcel:
     labels: set[str] = field(default_factory=set)
     cancel_rejected: bool = False
     sent_anyway: bool = False
+    removed: Counter[str] = field(default_factory=Counter)
+    surplus: Counter[str] = field(default_factory=Counter)
+    to_deduct: int = 0
 
     def is_shipped(self) -> bool:
         """Return whether a handover to the carrier has been recorded."""
@@ -61,6 +67,8 @@ class Order:
     `unpaid`: parcels whose capture the gateway rejected.
     `settled`: parcels that no longer need a capture.
     `collected`: the `captured` amounts, grouped by the parcel in each capture's idempotency key.
+    `accepted`: parcels whose units left unplanned and were accepted as a shipment.
+    `was_reduced`: a parcel has lost units that the order must still ship.
     `refunds`: refunds by number.
     `refund_references`: the gateway's references for completed refunds.
     """
@@ -89,6 +97,8 @@ class Order:
     parcels: dict[str, Parcel] = field(default_factory=dict)
     backorders: Counter[tuple[str, str]] = field(default_factory=Counter)
     assigned: set[str] = field(default_factory=set)
+    accepted: set[str] = field(default_factory=set)
+    was_reduced: bool = False
     cancelled: Counter[str] = field(default_factory=Counter)
     failed: dict[RunId, str] = field(default_factory=dict)
     succeeded: set[RunId] = field(default_factory=set)
@@ -96,6 +106,12 @@ class Order:
 
     def is_blocked(self) -> bool:
         return any(run_id[0] not in ("notify", "refund") for run_id in self.failed)
+
+    def is_incomplete(self) -> bool:
+        """Return whether a `ship-complete` order has lost units that no parcel contains yet."""
+        planned = sum(sum(self.parcels[name].units.values()) for name in self.assigned)
+        missing = sum(line.quantity for line in self.placed.lines) - self.cancelled.total() - planned
+        return self.was_reduced and self.placed.policy == "ship-complete" and missing > 0
 
     def open_authorization(self) -> int:
         """Return the amount that is authorized and neither captured nor voided."""
@@ -149,8 +165,16 @@ def _set_backorders(order: Order, backorders: Any) -> None:
 
 def _assignment_reduced(order: Order, _: str, event: Any) -> None:
     """Remove the parcel from the plan if no units are left in it."""
+    order.was_reduced = True
     if order.parcels[event.fulfillment_id].state == "cancelled":
         order.assigned.discard(event.fulfillment_id)
+
+
+def _assignment_extended(order: Order, _: str, event: Any) -> None:
+    require(not order.closed and not event.was_cancelled, "cancelled units were added without an operator's decision")
+    order.clear_failures("cancel", "allocate")
+    order.assigned = order.assigned - set(event.stood_down) | {event.added.fulfillment_id}
+    _set_backorders(order, event.backorders)
 
 
 def _cancelling(order: Order, _: str, event: Any) -> None:
@@ -233,7 +257,8 @@ def _authorized(order: Order, _: str, event: Any) -> None:
 
 
 def _expiring(order: Order, _: str, __: Any) -> None:
-    require(order.open_authorization(), "expiry without an open authorization")
+    has_unpaid_surplus = order.accepted - order.captured.keys()
+    require(order.open_authorization() or has_unpaid_surplus, "expiry without an open authorization")
 
 
 def _capturing(order: Order, _: str, event: Any) -> None:
@@ -345,6 +370,10 @@ def _created(order: Order, name: str, event: Any) -> None:
         parcel.units[units.sku] = parcel.units.get(units.sku, 0) + units.quantity
 
 
+def _by_sku(units: Any) -> Counter[str]:
+    return sum((Counter({item.sku: item.quantity}) for item in units), Counter[str]())
+
+
 def _call_started(states: str, action: str, *, compensating: bool = False) -> Callable[[Order, str, Any], None]:
     def handle(order: Order, name: str, event: Any) -> None:
         parcel = order.parcels[name]
@@ -352,6 +381,7 @@ def _call_started(states: str, action: str, *, compensating: bool = False) -> Ca
             order.require_active(action)
             require(not order.is_blocked(), f"{action} despite a dead-lettered run")
             require(not order.payment_unknown, f"{action} while the outcome of a payment is unknown")
+            require(not order.is_incomplete(), f"{action} while the ship-complete order is missing units")
         require(
             not parcel.pending_key and parcel.state in states.split(),
             f"{action} while {parcel.state} {parcel.pending_key}",
@@ -380,7 +410,11 @@ def _call_finished(state: str = "") -> Callable[[Order, str, Any], None]:
 
 
 def _pick_cancel_started(order: Order, name: str, event: Any) -> None:
-    require(order.holds or order.cancelling, "pick cancelled without a hold or cancellation")
+    has_surplus = any(parcel.surplus for parcel in order.parcels.values())
+    require(
+        order.holds or order.cancelling or has_surplus or order.is_incomplete(),
+        "pick cancelled without a hold, cancellation, surplus or missing unit",
+    )
     _call_started("picking", "pick cancelled", compensating=True)(order, name, event)
 
 
@@ -401,6 +435,7 @@ def _pick_cancel_rejected(order: Order, name: str, event: Any) -> None:
 def _handed_over(order: Order, name: str, event: Any) -> None:
     """Record a handover, confirmed by the carrier or reported by the sender."""
     parcel = order.parcels[name]
+    parcel.to_deduct += sum(parcel.units.values())
     if not event.key.endswith(":shipped"):
         _call_finished("shipped")(order, name, event)
         return
@@ -417,11 +452,48 @@ def _tracking_changed(order: Order, name: str, event: Any) -> None:
     parcel.tracking = event.tracking
 
 
-def _sent_anyway(order: Order, name: str, event: Any) -> None:
+def _carrier_corrected(order: Order, name: str, event: Any) -> None:
+    """Simulated staff correct no tracking number, but may name another carrier than the label does."""
     parcel = order.parcels[name]
-    require(parcel.state == "cancelled" and not parcel.sent_anyway, f"sent anyway while {parcel.state}")
-    parcel.sent_anyway = True
+    require(parcel.is_shipped() and event.tracking == parcel.tracking, "tracking number changed without a correction")
+
+
+def _sent_anyway(order: Order, name: str, event: Any) -> None:
+    parcel, units = order.parcels[name], _by_sku(event.units)
+    require(parcel.state in ("cancelled", "shipped", "delivered"), f"sent anyway while {parcel.state}")
+    require(units and units <= parcel.removed, "units were sent anyway twice, or had never been removed")
+    parcel.removed -= units
+    parcel.surplus += units
+    parcel.to_deduct += units.total()
+    parcel.sent_anyway = parcel.state == "cancelled"
     parcel.tracking = event.tracking  # from our label, or from the one the warehouse used instead
+
+
+def _accepted(order: Order, name: str, event: Any) -> None:
+    parcel, source = order.parcels[name], order.parcels[f"{name.rpartition('+')[0]}+{event.source}"]
+    units = _by_sku(event.units)
+    require(name in order.assigned, "accepted without a plan")
+    require(units <= source.surplus, "more units were accepted than left unplanned")
+    require(
+        not parcel.pending_key and parcel.state == ("cancelled" if parcel is source else "created"),
+        f"accepted while {parcel.state} {parcel.pending_key}",
+    )
+    source.surplus -= units
+    order.accepted.add(name)
+    parcel.units, parcel.state, parcel.sent_anyway = dict(units), "shipped", False
+
+
+def _check_requested(order: Order, name: str, event: Any) -> None:
+    if event.cause == "undeducted":
+        order.parcels[name].to_deduct -= _by_sku(event.units).total()
+
+
+def _units_restored(order: Order, name: str, event: Any) -> None:
+    parcel, units = order.parcels[name], _by_sku(event.units)
+    require(not parcel.pending_key and parcel.state in ("created", "labeled"), f"units restored while {parcel.state}")
+    require(units <= parcel.removed, "more units were restored than had been removed")
+    parcel.removed -= units
+    parcel.units = dict(Counter(parcel.units) + units)
 
 
 def _delivered(order: Order, name: str, _: Any) -> None:
@@ -438,6 +510,7 @@ def _units_removed(order: Order, name: str, event: Any) -> None:
     )
     for units in event.units:
         parcel.units[units.sku] -= units.quantity
+        parcel.removed[units.sku] += units.quantity
         require(parcel.units[units.sku] >= 0, "more units removed than the parcel contained")
 
 
@@ -449,6 +522,7 @@ def _parcel_cancelled(order: Order, name: str, _: Any) -> None:
     )
     order.clear_failures("label", "hand_over", "pick", "ship", "stand_down", part=_number(name))
     parcel.label_refund_due = parcel.state != "created"
+    parcel.removed += Counter(parcel.units)
     parcel.state = "cancelled"
 
 
@@ -496,6 +570,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "CancellationRefused": _cancellation_rejected,
     "LinesCancelled": _cancelled,
     "AssignmentReduced": _assignment_reduced,
+    "AssignmentExtended": _assignment_extended,
     "OrderClosed": _closed,
     "AuthorizationStarted": _authorizing,
     "Authorized": _authorized,
@@ -531,7 +606,12 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "PickWithdrawn": _withdrawn,
     "StandDownRefused": _pick_cancel_rejected,
     "TrackingNamed": _tracking_changed,
+    "TrackingCorrected": _carrier_corrected,
     "SentAnyway": _sent_anyway,
+    "ShipmentAccepted": _accepted,
+    "CheckRequested": _check_requested,
+    "ContentsConfirmed": lambda order, name, _: require(order.parcels[name].is_shipped(), "confirmed before it left"),
+    "UnitsRestored": _units_restored,
     "UnitsSplitOff": _units_removed,
     "Delivered": _delivered,
     "UnitsTakenOut": _units_removed,

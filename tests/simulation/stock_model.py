@@ -10,11 +10,12 @@ from tests.simulation.order_model import require
 
 @dataclass(slots=True)
 class Stock:
-    """The stock of one SKU in one warehouse."""
+    """The stock of one SKU in one warehouse. `restored` has the units that parcels got back but have not allocated."""
 
     received: int = 0
     shipped: int = 0
     allocated: Counter[str] = field(default_factory=Counter)
+    restored: Counter[str] = field(default_factory=Counter)
     queue: dict[str, int] = field(default_factory=dict)
     deliveries: set[str] = field(default_factory=set)
 
@@ -43,8 +44,9 @@ def _received(stock: Stock, event: Any) -> None:
 
 
 def _allocated(stock: Stock, event: Any) -> None:
-    require(event.fulfillment_id not in stock.allocated, f"{event.fulfillment_id} was allocated twice")
-    stock.allocated[event.fulfillment_id] = event.quantity
+    is_restored = stock.restored.pop(event.fulfillment_id, 0) == event.quantity
+    require(is_restored or event.fulfillment_id not in stock.allocated, f"{event.fulfillment_id} was allocated twice")
+    stock.allocated[event.fulfillment_id] += event.quantity
 
 
 def _released(stock: Stock, event: Any) -> None:
