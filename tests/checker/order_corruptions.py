@@ -81,6 +81,21 @@ def an_order_was_planned_while_it_was_held(run: MutableEvidence) -> None:
     run.remove_event(run.event("HoldReleased", "A5-review"))
 
 
+def _name_hold(run: MutableEvidence, placed: str, released: str) -> None:
+    for kind, name in (("HoldPlaced", placed), ("HoldReleased", released)):
+        event = run.event(kind, "A5-review")
+        event["schema"], event["data"]["name"] = 3, name
+
+
+def an_unnamed_release_ended_a_named_hold(run: MutableEvidence) -> None:
+    _name_hold(run, "legal", "")
+
+
+def a_worker_released_a_named_hold(run: MutableEvidence) -> None:
+    _name_hold(run, "legal", "legal")
+    run.event("HoldReleased", "A5-review")["data"]["by"] = "payment"
+
+
 def an_order_was_closed_twice(run: MutableEvidence) -> None:
     run.insert_event(run.event("OrderClosed", "A1-simple"), run.last_event())
 
@@ -297,6 +312,8 @@ ORDER_CORRUPTIONS: list[tuple[str, Corruption]] = [
     ("K7", a_payment_was_voided_and_captured),
     ("K7", a_result_has_the_wrong_key),
     ("K7", an_order_was_planned_while_it_was_held),
+    ("K7", an_unnamed_release_ended_a_named_hold),
+    ("K7", a_worker_released_a_named_hold),
     ("K8", an_order_was_closed_twice),
     ("K8", an_open_order_has_no_job),
     ("K8", an_event_follows_the_close),

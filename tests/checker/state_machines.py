@@ -7,6 +7,7 @@ state, such as hold reasons and idempotency keys.
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from tests.checker.clients import SYSTEM_ACTORS
 from tests.checker.custom_step_model import step_violations
 from tests.checker.evidence import Event
 from tests.checker.reference_model import parcel_kind
@@ -385,6 +386,8 @@ def _order_rules(events: Sequence[Event]) -> Iterator[str]:
             yield f"held twice for {name}"
         if event.type == "HoldReleased" and name not in held:
             yield f"{name} was released without a hold"
+        if event.type == "HoldReleased" and name.islower() and event.data["by"] in SYSTEM_ACTORS - {"timer"}:
+            yield f"the named hold {name} was released by {event.data['by']}"
         if event.type == "FulfillmentPlanned" and event.data["assignments"] and held:
             yield f"planned while held for {', '.join(held)}"
         if event.type == "CancellationRequested" and "units" not in event.data:

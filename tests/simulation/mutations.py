@@ -8,6 +8,7 @@ from typing import Any, Literal
 from msgspec import structs
 
 from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.jobs import DesiredJob, Step
@@ -109,6 +110,10 @@ MUTATIONS: Mapping[str, Mutation] = {
     "no check of versions": Mutation(
         ((store, "compute_results", _no_versions),),
         frozenset({"cancel", "hold", "release", "interleaving", "delivery"}),
+    ),
+    "an unnamed release ends named holds": Mutation(
+        ((Hold, "is_named", lambda _: property(lambda _hold: False)),),
+        frozenset({"hold", "release", "service outage", "response late"}),
     ),
     "dead-lettered run does not block the order": Mutation(
         ((manager, "failures", lambda _: lambda *_: frozenset()),),

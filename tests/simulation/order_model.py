@@ -144,6 +144,7 @@ def _placed(order: Order, _: str, event: Any) -> None:
 
 def _hold(order: Order, _: str, event: Any) -> None:
     require(not order.closed and (not order.cancelling or order.partial_cancel), "held while closed or being cancelled")
+    require((event.name or event.reason) not in order.holds, "a hold replaced another one")
     order.holds.add(event.name or event.reason)
 
 
@@ -216,7 +217,10 @@ def _closed(order: Order, _: str, event: Any) -> None:
 
 def _released_hold(order: Order, _: str, event: Any) -> None:
     order.clear_failures("expire")
-    order.holds.discard(event.name or event.reason)
+    name = event.name or event.reason
+    require(name in order.holds, f"{name} released without a hold")
+    require(not name.islower() or event.by in {name, "timer"}, f"{event.by} released the hold of {name}")
+    order.holds.discard(name)
 
 
 # --- the payment ---

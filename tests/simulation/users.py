@@ -33,6 +33,8 @@ SKUS = ("cup", "pot", "tea", "tin")
 COUNTRIES = ("NO", "IT", "DE")
 POLICIES = ("ship-partial", "ship-partial", "ship-complete", "cancel-remainder")
 MAX_RETRY_DELAY_S = 2.0
+HOLDERS = ("legal", "export")
+"""The users who give their holds a name, which is the same as the user's."""
 
 
 def submission(seed: int, number: int) -> OrderSubmission:
@@ -125,10 +127,16 @@ class Users:
 
     def hold(self, order_id: str) -> None:
         reason = self._rng.choice([r for r in HoldReason if r not in {HoldReason.SHOP_CHANGE, HoldReason.RECOVERY}])
-        self.execute(f"holds {order_id}", HoldOrder(order_id, reason=reason))
+        name = (None, None, *HOLDERS)[self._commands % 4]
+        hold = HoldOrder(order_id, reason=reason, name=name, note=f"ticket {self._commands % 3}")
+        self.execute(f"holds {order_id} as {name}", hold, name or "ann")
 
     def release(self, order_id: str) -> None:
+        """Release the unnamed holds. Then one holder releases its named hold."""
         self.execute(f"releases {order_id}", ReleaseOrder(order_id))
+        order = self._world.oracle.orders.get(order_id)
+        if name := next((name for name in HOLDERS if order and name in order.holds), None):
+            self.execute(f"releases {name} of {order_id}", ReleaseOrder(order_id, name=name), name)
 
     def execute(self, description: str, command: Command, actor: str = "ann") -> None:
         """Run a command, retrying with the same key until it has a result."""
