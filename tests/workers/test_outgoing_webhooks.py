@@ -24,6 +24,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.domain import fulfillment, outside, payment
 from orderwright.domain.errors import CommandRefused, KeyExpired
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order.holds import RuleHold
 from orderwright.domain.process import Policy
 from orderwright.domain.values import Money, OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
@@ -169,6 +170,22 @@ def test_events_of_replacement_orders_name_the_order_that_the_shop_submitted(sho
     assert not data["#7", "return.received"]["complete"]
     assert data["#7", "return.settled"]["replacement_id"] == "#7-R1"
     assert data["#7-R1-R1", "return.settled"]["refund"] == 400
+
+
+def test_hold_payloads_have_the_names_and_reasons_that_the_rule_returned(shop, webhooks):
+    receiver = webhooks.add("order.held", "order.released")
+    holds = [RuleHold(name="erp", reason="Send to the ERP"), RuleHold(name="export", reason="Check the license")]
+    shop.place("A")
+    worker = shop.worker(policy=Policy(hold_rule=lambda _order: holds))
+    drive(shop, lambda: bool(shop.view("A").order.holds), worker, wake_ready_jobs=True)
+    shop.handler.execute(ReleaseOrder("A", name="erp"), actor="test")
+    webhooks.send()
+    payloads = [event["data"] for event in receiver.events()]
+    assert [(data["name"], data["rule_reason"], data["hold_names"]) for data in payloads] == [
+        ("erp", "Send to the ERP", ["erp"]),
+        ("export", "Check the license", ["erp", "export"]),
+        ("erp", "Send to the ERP", ["export"]),
+    ]
 
 
 def test_payload_describes_the_order_at_the_time_of_the_event_without_notes(shop, webhooks):

@@ -1,5 +1,6 @@
 """Several holders can hold one order, and each releases only its own hold."""
 
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
@@ -10,6 +11,7 @@ from orderwright.commands import CancelOrder, ChangePaymentToken, HoldOrder, Rel
 from orderwright.domain.process import Policy
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.manager import react
+from tests.returns.shop import ReturnsShop
 
 
 @pytest.fixture
@@ -88,6 +90,16 @@ def test_each_hold_has_its_own_deadline_which_a_repeat_cannot_change(shop, do):
             do(HoldOrder, name="legal", until=until)
     do(ReleaseOrder, name="legal")
     assert [job.due for job in react(shop.view("o1"), Policy()) if job.key.step is Step.EXPIRE] == [second]
+
+
+def test_the_deadline_of_a_named_hold_cancels_the_order():
+    with closing(ReturnsShop()) as shop:
+        shop.submit()
+        shop.do(HoldOrder("o1"))
+        shop.do(HoldOrder("o1", name="legal", until=shop.store.now() + timedelta(hours=1)))
+        shop.store.clock.advance(timedelta(hours=1))
+        shop.work()
+        assert shop.view("o1").order.cancel_reason == "expired"
 
 
 def test_a_cancellation_ends_every_hold(shop, do):
