@@ -93,7 +93,7 @@ class PaymentAuthorized(Struct, frozen=True, kw_only=True):
     """A successful authorization.
 
     `one_capture` means that the first capture releases the remainder. `one_use` means that the payment method cannot be
-    charged again.
+    charged again. `needs_sync` marks a payment that already has a fraud alert.
     """
 
     reference: str
@@ -101,10 +101,16 @@ class PaymentAuthorized(Struct, frozen=True, kw_only=True):
     expires_at: datetime
     one_capture: bool = False
     one_use: bool = False
+    needs_sync: bool = False
 
 
 MUST_ACT = "customer_must_act"
 """Soft decline code: the bank requires customer action, such as authentication."""
+INVOICE_NOT_READABLE = "invoice_not_readable"
+INVOICE_NOT_SUPPORTED = "invoice_not_supported"
+NOTHING_PAID = "checkout_without_payment"
+UNVERIFIED = frozenset({INVOICE_NOT_READABLE, INVOICE_NOT_SUPPORTED})
+"""Soft decline codes: the customer completed the checkout and may have paid, but the payment cannot be verified."""
 
 
 class PaymentDeclined(Struct, frozen=True, kw_only=True):
@@ -128,7 +134,7 @@ class CapturePayment(Struct, frozen=True, kw_only=True):
 
 
 class PaymentCaptured(Struct, frozen=True, kw_only=True):
-    """A successful capture. `needs_sync` marks a checkout payment that already has refunds or disputes."""
+    """A successful capture. `needs_sync` marks a checkout payment that has refunds, disputes or fraud alerts."""
 
     reference: str
     amount: Money
@@ -182,12 +188,25 @@ class RefundState(Struct, frozen=True, kw_only=True):
 
 
 class DisputeState(Struct, frozen=True, kw_only=True):
-    """A dispute at the provider. `lost` is None until the bank decides."""
+    """A dispute at the provider. `lost` is None until the bank decides.
+
+    If the provider also lists the lost amount as a refund, `refund` is the reference of that refund.
+    """
 
     reference: str
     amount: Money
     reason: str
     lost: bool | None = None
+    refund: str = ""
+
+
+class FraudAlertState(Struct, frozen=True, kw_only=True):
+    """A manual fraud review at the provider, or a card issuer's fraud warning. `outcome` is empty while it is open."""
+
+    reference: str
+    kind: Literal["review", "warning"]
+    reason: str
+    outcome: str = ""
 
 
 class PaymentState(Struct, frozen=True, kw_only=True):
@@ -197,6 +216,7 @@ class PaymentState(Struct, frozen=True, kw_only=True):
     - `capturable`: what is still authorized, in minor units of the same currency.
     - `expired`: the authorization ended by timeout, not by a cancellation.
     - `awaiting_customer`: the customer has not paid, but still can.
+    - `fraud_alerts`: may omit a review that has been closed.
     """
 
     reference: str
@@ -206,6 +226,7 @@ class PaymentState(Struct, frozen=True, kw_only=True):
     awaiting_customer: bool = False
     refunds: tuple[RefundState, ...] = ()
     disputes: tuple[DisputeState, ...] = ()
+    fraud_alerts: tuple[FraudAlertState, ...] = ()
 
 
 class PaymentStates(Struct, frozen=True, kw_only=True):

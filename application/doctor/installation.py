@@ -44,6 +44,9 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         remedy = f"start the service or correct the {service.name}_service setting; orders resume automatically"
         fix = remedy if service.error else ""
         yield Finding(check=f"{service.name} service", state="fail" if service.error else "ok", why=why, fix=fix)
+        if service.warning:
+            problem, _, advice = service.warning.partition(": ")
+            yield Finding(check=f"{service.name} permissions", state="warn", why=problem, fix=advice)
 
 
 def _strip_credentials(choice: str) -> str:

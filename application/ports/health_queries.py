@@ -93,6 +93,7 @@ class ServiceHealth(NamedTuple):
     choice: str
     error: str = ""
     remark: str = ""
+    warning: str = ""
 
 
 class BrokerStatus(Protocol):

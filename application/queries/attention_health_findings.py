@@ -33,6 +33,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.MONEY_OWED: HealthCheck("money owed"),
     Kind.SHORTFALL: HealthCheck("shortfalls"),
     Kind.DISPUTE: HealthCheck("disputes"),
+    Kind.PAYMENT_CHECK: HealthCheck("payment checks"),
     Kind.UNDELIVERED: HealthCheck("undelivered parcels"),
     Kind.VOIDED_LABEL: HealthCheck("voided labels"),
     Kind.SHOP_CHANGE: HealthCheck("shop changes"),

@@ -424,6 +424,10 @@ class Settings(BaseModel):
         description="how to handle unshipped items when the payment method cannot be authorized again: ask (the "
         "customer for another method) or cancel",
     )
+    payment_poll_interval_s: Annotated[float, Field(ge=1, le=900)] = Field(
+        60.0,
+        description="how often workers poll the payment provider's events; at least 600 after an hour without an event",
+    )
     payment_update_timeout_s: Seconds = Field(
         3 * 86_400.0, description="how long a customer has to update a declined payment method"
     )

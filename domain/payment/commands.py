@@ -167,13 +167,14 @@ class SettleRefund(Struct, frozen=True, kw_only=True):
 
 
 class RecordDispute(Struct, frozen=True, kw_only=True):
-    """Record the current status of a dispute. `lost` is None while it is undecided."""
+    """Record the current status of a dispute. `lost` is None while it is undecided. For `refund`, see the event."""
 
     reference: str
     amount: Money
     reason: str
     at: datetime
     lost: bool | None = None
+    refund: str = ""
 
 
 class RecordUnknown(Struct, frozen=True, kw_only=True):

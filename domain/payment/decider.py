@@ -165,8 +165,10 @@ def _record_dispute(command: RecordDispute, payment: Payment) -> Sequence[Paymen
     reference, existing = command.reference, payment.disputes.get(command.reference)
     if existing is None:
         events.append(Disputed(reference=reference, amount=command.amount, reason=command.reason, at=command.at))
-    if command.lost is not None and (existing is None or existing.lost is None or (existing.lost and not command.lost)):
-        events.append(DisputeDecided(reference=reference, lost=command.lost, at=command.at))
+    is_open = existing is None or existing.lost is None
+    is_revised = existing and existing.lost and (not command.lost or (command.refund and not existing.refund))
+    if command.lost is not None and (is_open or is_revised):
+        events.append(DisputeDecided(reference=reference, lost=command.lost, at=command.at, refund=command.refund))
     return events
 
 

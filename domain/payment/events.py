@@ -378,17 +378,55 @@ class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
         return f"{format_money(self.amount)} disputed ({self.reason}), {self.reference}"
 
 
-class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):
-    """The bank decided a dispute. If `lost` is true, the customer keeps the money. An appeal can reverse this."""
+class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The bank decided a dispute. If `lost` is true, the customer keeps the money. An appeal can reverse this.
 
+    If the provider paid the dispute with a refund, `refund` is the `reference` of that `RefundedExternally` event, and
+    the dispute takes no further money. The event is repeated if the refund appears later.
+    """
+
+    SCHEMA = 2
     LEDGER = None
 
     reference: str
     lost: bool
     at: datetime
+    refund: str = ""
 
     def summary(self) -> str:
-        return f"dispute {'lost' if self.lost else 'won'}: {self.reference}"
+        paid = f", paid by the refund {self.refund}" if self.refund else ""
+        return f"dispute {'lost' if self.lost else 'won'}: {self.reference}{paid}"
+
+
+class FraudAlertOpened(BasePaymentEvent, frozen=True, kw_only=True):
+    """The provider placed a payment in manual fraud review, or passed on the card issuer's early fraud warning.
+
+    `payment` is the provider's payment ID, `reference` its ID of the review or warning, and `reason` its reason code.
+    """
+
+    LEDGER = None
+
+    payment: str
+    reference: str
+    kind: Literal["review", "warning"]
+    reason: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"fraud {self.kind} at the provider ({self.reason}), {self.reference}"
+
+
+class FraudAlertClosed(BasePaymentEvent, frozen=True, kw_only=True):
+    """A fraud review or warning ended. Only the `outcome` `approved` clears the payment."""
+
+    LEDGER = None
+
+    reference: str
+    outcome: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"fraud alert closed ({self.outcome}): {self.reference}"
 
 
 class OutcomeUnknown(BasePaymentEvent, frozen=True, kw_only=True):
@@ -572,6 +610,8 @@ PaymentEvent = (
     | RefundSettled
     | Disputed
     | DisputeDecided
+    | FraudAlertOpened
+    | FraudAlertClosed
     | OutcomeUnknown
     | OperationNotDone
     | RefundPending

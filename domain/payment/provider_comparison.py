@@ -12,6 +12,8 @@ from orderwright.domain.payment.decider import decide
 from orderwright.domain.payment.events import (
     CapturedExternally,
     ExternalRefundFailed,
+    FraudAlertClosed,
+    FraudAlertOpened,
     PaymentEvent,
     RefundBounced,
     Refunded,
@@ -19,7 +21,7 @@ from orderwright.domain.payment.events import (
     VoidedExternally,
 )
 from orderwright.domain.payment.refund import refund_key
-from orderwright.domain.payment.state import Payment
+from orderwright.domain.payment.state import APPROVED, Payment
 from orderwright.domain.values import Money
 
 
@@ -32,17 +34,44 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
     A pending operation may or may not have taken effect, so the amounts that it could have changed are not compared.
     """
     if payment.open is None or payment.open.operation == "refund":
-        yield from _captures_and_voids(order_id, payment, state, now)
+        yield from captures_and_voids(order_id, payment, state, now)
     for refund in sorted(state.refunds, key=lambda refund: not refund.ours):  # a failure precedes its replacement
         yield from _refund(payment, state.reference, refund, now)
     for dispute in state.disputes:
+        is_counted = dispute.refund in payment.external_refunds or any(
+            refund.reference == dispute.refund and refund.status != "failed" for refund in state.refunds
+        )
         command = RecordDispute(
-            reference=dispute.reference, amount=dispute.amount, reason=dispute.reason, lost=dispute.lost, at=now
+            reference=dispute.reference,
+            amount=dispute.amount,
+            reason=dispute.reason,
+            lost=dispute.lost,
+            refund=dispute.refund if is_counted else "",
+            at=now,
         )
         yield from decide(command, payment)
+    yield from _fraud_alerts(payment, state, now)
 
 
-def _captures_and_voids(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+def _fraud_alerts(payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+    for alert in state.fraud_alerts:
+        known = payment.fraud_alerts.get(alert.reference)
+        if known is None:
+            yield FraudAlertOpened(
+                payment=state.reference, reference=alert.reference, kind=alert.kind, reason=alert.reason, at=now
+            )
+        if alert.outcome and not (known and known.outcome):
+            yield FraudAlertClosed(reference=alert.reference, outcome=alert.outcome, at=now)
+    # Apart from an approval, only a refund, a dispute or the end of the authorization closes a review.
+    is_intact = (state.capturable or state.captured.amount) and not (state.refunds or state.disputes)
+    listed = {alert.reference for alert in state.fraud_alerts}
+    for reference, known in payment.fraud_alerts.items():
+        if (known.payment, known.kind, known.outcome) == (state.reference, "review", "") and reference not in listed:
+            yield FraudAlertClosed(reference=reference, outcome=APPROVED if is_intact else "reversed", at=now)
+
+
+def captures_and_voids(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+    """Yield only the differences in the captured and authorized amounts."""
     currency = state.captured.currency
     extra = state.captured.amount - payment.captured_on(state.reference)
     if extra < 0:

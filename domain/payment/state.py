@@ -23,6 +23,8 @@ from orderwright.domain.payment.events import (
     Disputed,
     DisputeDecided,
     ExternalRefundFailed,
+    FraudAlertClosed,
+    FraudAlertOpened,
     Operation,
     OperationNotDone,
     OutcomeUnknown,
@@ -52,6 +54,8 @@ from orderwright.domain.values import Money, Units
 
 AMOUNT_MISMATCH = "amount_mismatch"
 """Decline code: the amount that the checkout captured differs from the amount that the order needs."""
+APPROVED = "approved"
+"""The outcome of a fraud review that clears the payment."""
 
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
@@ -150,10 +154,19 @@ class Refund(Struct, frozen=True, kw_only=True):
 
 
 class Dispute(Struct, frozen=True, kw_only=True, gc=False):
-    """A chargeback. `lost` is None while it is undecided."""
+    """A chargeback. `lost` is None while it is undecided. `refund` is the external refund that paid it, if any."""
 
     amount: Money
     lost: bool | None = None
+    refund: str = ""
+
+
+class FraudAlert(Struct, frozen=True, kw_only=True, gc=False):
+    """A fraud review or warning on the authorization `payment`. `outcome` is empty while it is open."""
+
+    payment: str
+    kind: Literal["review", "warning"]
+    outcome: str = ""
 
 
 class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
@@ -186,7 +199,8 @@ class Payment(Struct, frozen=True, kw_only=True):
     - `drawn_on`: some of it has been captured. `closed_by_capture`: that capture released the rest.
 
     `receipts` and `settled` (amounts that the gateway will not collect) are keyed by fulfillment ID, `refunds` by
-    refund number, and `disputes` by gateway reference. These fields support the comparison with the provider:
+    refund number, and `disputes` and `fraud_alerts` by gateway reference. These fields support the comparison with the
+    provider:
 
     - `accepted`: the reference of every authorization, with the amount that its checkout captured.
     - `external_captures`, by capture ID, and `external_refunds`, by reference: what was done at the provider.
@@ -219,6 +233,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     refunds: Mapping[int, Refund] = field(default_factory=dict)
     refund_runs: int = 0
     disputes: Mapping[str, Dispute] = field(default_factory=dict)
+    fraud_alerts: Mapping[str, FraudAlert] = field(default_factory=dict)
     voids: int = 0
     voided: Money | None = None
     void_failed: str | None = None
@@ -352,8 +367,8 @@ class Payment(Struct, frozen=True, kw_only=True):
         return any(dispute.lost is None for dispute in self.disputes.values())
 
     def taken_back(self, currency: str = "") -> int:
-        """Return the total of lost disputes in minor units."""
-        lost = [dispute.amount for dispute in self.disputes.values() if dispute.lost]
+        """Return the total of lost disputes in minor units, except those that count as external refunds."""
+        lost = [dispute.amount for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
         return sum([amount.amount for amount in lost if currency in {"", amount.currency}])
 
     def most_refundable(self, currency: str = "") -> int:
@@ -450,8 +465,14 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
         case Disputed(reference=reference, amount=amount):
             return replace(payment, disputes={**payment.disputes, reference: Dispute(amount=amount)})
         case DisputeDecided(reference=reference, lost=lost):
-            decided = replace(payment.disputes[reference], lost=lost)
+            decided = replace(payment.disputes[reference], lost=lost, refund=event.refund)
             return replace(payment, disputes={**payment.disputes, reference: decided})
+        case FraudAlertOpened(reference=reference):
+            alert = FraudAlert(payment=event.payment, kind=event.kind)
+            return replace(payment, fraud_alerts={**payment.fraud_alerts, reference: alert})
+        case FraudAlertClosed(reference=reference):
+            alert = replace(payment.fraud_alerts[reference], outcome=event.outcome)
+            return replace(payment, fraud_alerts={**payment.fraud_alerts, reference: alert})
         case OperationNotDone():
             return _apply_not_done(payment)
         case OutcomeUnknown():

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Hold, HoldReason
-from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA
+from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
+from orderwright.domain.process import fraud_alerts
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.lost_shipments import exceeds_lost_capture, unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
@@ -23,16 +24,18 @@ def hold_label(hold: Hold) -> str:
     return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
 
 
-def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
+def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911 - one case per reason
     """Return what the order's state shows about the cause of an active hold, or an empty string."""
     payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
-    if hold.rule_reason or name != hold.reason:  # workers place no other holds with a name
-        return hold.rule_reason
+    if hold.rule_reason or name != hold.reason:
+        return hold.rule_reason or fraud_alerts.hold_cause(view, name)
     reason = hold.reason
     if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
         code = payment.decline_codes[payment.authorizations]
         if code == "payment_of_another_order":
             return "its payment belongs to another order"
+        if code in UNVERIFIED:
+            return f"the customer may have paid, but the payment cannot be verified ({code})"
         return f"the payment was declined ({code})"
     if reason is HoldReason.PAYMENT_REVIEW and view.returns.link:
         return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
@@ -53,12 +56,19 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
-def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per reason
+def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: C901, PLR0911, PLR0912 - one case per reason
     """Return the next step in words, and the name and options of its CLI command."""
     holds, value = view.order.holds, value_remaining(view).amount
     reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = ("orders release", f"--reason {reason}" if is_unique else f"--name {name}")
+    if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
+        return "Decide the review at the payment provider. Release the hold only to ship without an approval.", *release
+    if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
+        return (
+            "Check the invoice and the API key's permissions at the payment provider, then release the order.",
+            *release,
+        )
     if reason is HoldReason.AWAITING_PAYMENT:
         action = "Get a working payment method from the customer, or cancel the order."
         return (action, "orders change", "--payment-token-file FILE") if view.payment.declined else (action, *release)
@@ -81,6 +91,12 @@ def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: PL
         due = to_charge(view, value)
         action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
     return action, *release
+
+
+def is_unverified(view: OrderView) -> bool:
+    """Return whether the last authorization found a completed checkout whose payment cannot be verified."""
+    payment = view.payment
+    return payment.declined is not None and payment.decline_codes.get(payment.authorizations) in UNVERIFIED
 
 
 def _recovery_advice(view: OrderView, release: tuple[str, str]) -> tuple[str, str, str]:

@@ -10,11 +10,11 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process import goods_checks, non_gateway_refunds
+from orderwright.domain.process import fraud_alerts, goods_checks, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.events import Debt, ShopChange
-from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
+from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label, is_unverified
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
@@ -39,6 +39,7 @@ class Kind(StrEnum):
     STOCK_CHECK = "stock_check"
     SHORTFALL = "shortfall"
     DISPUTE = "dispute"
+    PAYMENT_CHECK = "payment_check"
     UNDELIVERED = "undelivered"
     VOIDED_LABEL = "voided_label"
     SHOP_CHANGE = "shop_change"
@@ -79,6 +80,7 @@ _DISMISSIBLE = {
     Kind.STOCK_CHECK,
     Kind.SHORTFALL,
     Kind.DISPUTE,
+    Kind.PAYMENT_CHECK,
     Kind.UNDELIVERED,
     Kind.SHOP_CHANGE,
     Kind.RETURN_LABEL,
@@ -121,6 +123,7 @@ def order_items(view: OrderView) -> list[Item]:
         _checks,
         _shortfall,
         _disputes,
+        _payment_checks,
         _undelivered,
         _voided_labels,
         _shop_changes,
@@ -318,6 +321,26 @@ def _disputes(view: OrderView) -> Iterator[Item]:
                 command=_command(view, "attention dismiss", f"dispute-{number} --reason ..."),
                 amount=dispute.amount,
             )
+
+
+def _payment_checks(view: OrderView) -> Iterator[Item]:
+    """Yield the open fraud alerts on shipped goods, and an unverified payment that a cancellation cannot refund."""
+    payment, checks = view.payment, []
+    for number, (reference, alert) in enumerate(payment.fraud_alerts.items(), 1):
+        if not alert.outcome and view.handed_over():
+            problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"
+            action = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
+            if alert.kind == "review":
+                action = "Decide the review at the payment provider."
+                problem += "; the capture waits for it" if fraud_alerts.delays_capture(view) else ""
+            checks.append((f"fraud-{number}", f"fraud {alert.kind}", problem, action))
+    if is_unverified(view) and view.order.cancelled and not view.has_unshipped_goods() and not payment.references():
+        problem = "The order was cancelled, but its checkout payment could not be verified and was not refunded"
+        action = "Refund any payment at the payment provider, then dismiss this item."
+        checks.append(("unverified-payment", "payment not verified", problem, action))
+    for key, tag, problem, action in checks:
+        command = _command(view, "attention dismiss", f"{key} --reason ...")
+        yield Item(kind=Kind.PAYMENT_CHECK, key=key, tag=tag, problem=problem, action=action, command=command)
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:

@@ -12,6 +12,8 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
 from orderwright.domain.outside import PaymentState
 from orderwright.domain.payment.provider_comparison import differences
+from orderwright.domain.payment.state import APPROVED
+from orderwright.domain.process import fraud_alerts
 from orderwright.domain.process.capture_amounts import outstanding_value, value_ordered
 from orderwright.domain.process.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.streams import order_stream, payment_stream
@@ -39,6 +41,7 @@ def compare(
         )
     for reason, note in _holds(view, before, events):
         commands.append(PlaceHold(reason=reason, note=note, by="payment", at=now))
+    commands += fraud_alerts.hold_changes(view, events, now)
     holds = tuple(orders.DECIDER.decide_all(commands, view.order))
     changes = ((stream, tuple(events)),)
     return (*changes, (order_stream(view.order_id), holds)) if holds else changes
@@ -57,8 +60,13 @@ def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool
 
 
 def reverses_payment(payment: payments.Payment, event: object) -> bool:
-    """Return whether the event is an open or lost dispute, or a refund at the provider. `payment` includes it."""
+    """Return whether the event is an open or lost dispute, a refund at the provider or an unapproved fraud alert.
+
+    `payment` includes the event.
+    """
     match event:
+        case payments.FraudAlertOpened(reference=reference):
+            return payment.fraud_alerts[reference].outcome != APPROVED
         case payments.RefundedExternally(reference=reference):
             return not payment.external_refunds[reference].of_rejected
         case payments.Disputed(reference=reference) | payments.DisputeDecided(reference=reference):

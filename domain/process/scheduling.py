@@ -14,6 +14,7 @@ from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.custom_steps.progress import awaits_signal, blocks
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
+from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.process.order_view import OrderView
@@ -49,6 +50,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
       voided or refunded.
     - Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
+    - During a fraud review, a capture waits until shortly before the authorization expires.
     - While an order waits for its current status from the payment provider, no step starts that moves money or goods.
     - After a database restore, an order waits until it has been compared with the providers.
     """
@@ -133,7 +135,7 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
     for number in to_capture(view):
-        if defers_capture(view):
+        if defers_capture(view) or delays_capture(view):
             due = payment.last_call(policy.authorization_margin)
             yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
         else:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Payment
@@ -14,7 +15,8 @@ from orderwright.domain.values import Money
 class ProviderPayment:
     """A payment at the provider. Amounts are minor units, and `refunded` includes pending refunds.
 
-    `order_id` is the encoded ID of the order that the payment is tagged with, if any.
+    `order_id` is the encoded ID of the order that the payment is tagged with, if any. In a currency that Orderwright
+    does not know, the amounts have the provider's own units.
     """
 
     reference: str
@@ -32,6 +34,11 @@ def compare(
 ) -> Difference | None:
     """Return the difference, if any. A payment or operation younger than `grace_period` may still be recorded."""
     reference = actual.reference
+    if actual.currency not in EXPONENTS:
+        if not (actual.capturable or actual.captured > actual.refunded):
+            return None
+        here, there = "not compared", f"a payment in the unknown currency {actual.currency}"
+        return Difference(kind="unknown here", order_id=decode_id(order_id), subject=reference, here=here, there=there)
     if reference in payment.references():
         recorded = (payment.captured_on(reference), payment.refunded_on(reference))
         kind, here = _mismatch(actual, payment, recorded), _describe(actual.currency, *recorded)

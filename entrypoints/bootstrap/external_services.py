@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -169,11 +170,12 @@ class Webhooks:
         context = AdapterContext(self._settings, self._exit_stack, store.payment_bindings, store.carrier_shipments)
         reader = providers.webhook_reader(context)
         list_events = reader.list_events if poll_provider else None
+        interval = timedelta(seconds=self._settings.payment_poll_interval_s)
         return InboxProcessor(
             store.webhooks,
             reader.find_order,
             CommandHandler(store=store, send_wakeups=send_wakeups, policy=policy(self._settings)),
             send_wakeups,
-            (lambda: catch_up(store.webhooks, list_events)) if list_events else lambda: None,
+            (lambda: catch_up(store.webhooks, list_events, interval)) if list_events else lambda: None,
             carriers={provider.name for provider in providers.PROVIDERS if provider.service == "carrier"},
         )

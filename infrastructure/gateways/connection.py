@@ -29,6 +29,7 @@ from orderwright.infrastructure.sockets.socket_deadline import Deadline
 
 MAX_HEADER_BYTES = 131_072
 MAX_BODY_BYTES = 1_048_576
+BODY_TOO_LARGE = f"response body exceeds {MAX_BODY_BYTES} bytes"
 _CHUNK_BYTES = 65_536
 _NEXT_ADDRESS_AFTER_S = 2.0  # allows for one retransmitted SYN
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
@@ -285,7 +286,7 @@ class _ResponseReader:
     def on_body(self, body: bytes) -> None:
         self._body += body
         if len(self._body) > MAX_BODY_BYTES:
-            raise InvalidResponse(f"response body exceeds {MAX_BODY_BYTES} bytes")
+            raise InvalidResponse(BODY_TOO_LARGE)
 
     def on_message_complete(self) -> None:
         """Finish the response, skipping interim responses such as 103 Early Hints (RFC 9110, 15.2)."""

@@ -80,6 +80,7 @@ def _check(name: str, choice: str, settings: Settings) -> ServiceHealth:
         with ExitStack() as exit_stack:
             if provider and (problem := provider.check(AdapterContext(settings, exit_stack))):
                 return ServiceHealth(name, choice, error=problem)
+            warning = provider.warning(AdapterContext(settings, exit_stack)) if provider else ""
     except OrderwrightError as error:
         return ServiceHealth(name, choice, error=str(error))
-    return ServiceHealth(name, choice, remark=f"{service_mode} mode" if service_mode else "")
+    return ServiceHealth(name, choice, remark=f"{service_mode} mode" if service_mode else "", warning=warning)

@@ -96,6 +96,7 @@ class Provider(Struct, frozen=True, kw_only=True):
     - `build`: builds the adapter, or raises `Misconfigured`.
     - `mode`: returns "test", "live" or "" if the provider has no modes. It raises if the provider is unusable.
     - `check`: runs after `mode` in a health check, and returns or raises any further problem.
+    - `warning`: runs after `check`, and returns missing permissions that leave the provider usable, as `problem: fix`.
     - `max_concurrency`: the ceiling for adaptive concurrency. Set it only if the adapter uses `ConnectionPool`.
     - `call_limit`: replaces the worker's general limits, for a provider that replies slowly.
     - `keeps_label_keys`: whether a label purchase can be repeated safely at any age, because its key never expires.
@@ -108,6 +109,7 @@ class Provider(Struct, frozen=True, kw_only=True):
     build: Callable[[AdapterContext], Any]
     mode: Callable[[AdapterContext], str] = lambda _context: ""
     check: Callable[[AdapterContext], str | None] = lambda _context: None
+    warning: Callable[[AdapterContext], str] = lambda _context: ""
     max_concurrency: int | None = None
     call_limit: Callable[[Settings], CallLimit] | None = None
     keeps_label_keys: bool = False

@@ -45,7 +45,10 @@ class PostgresWebhookInbox:
             return connection.execute(_SQL["delete_expired"], {}).rowcount
 
     def claim_cursor(self, interval: timedelta) -> datetime | None:
-        """Return the time of the newest polled event, or None if another poll started within `interval`."""
+        """Return the time of the newest polled event, or None if another poll started within `interval`.
+
+        A longer interval applies while the provider has no recent events.
+        """
         with self._connection() as connection:
             row = connection.execute(_SQL["claim_cursor"], {"interval": interval}).fetchone()
         return row[0] if row else None

@@ -13,6 +13,7 @@ from tests.checker.verdict import Findings
 ALLOWED_AFTER_CLOSE = {
     *("RefundPromised", "RefundStarted", "Refunded", "RefundRefused", "RefundBounced", "RefundSettled"),
     *("OutcomeUnknown", "OperationNotDone", "SentAnyway", "PaymentSyncRequested", "PaymentSynced"),
+    *("FraudAlertOpened", "FraudAlertClosed"),
     *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),

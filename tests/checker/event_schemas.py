@@ -163,6 +163,14 @@ SHAPES: dict[str, dict[str, Any]] = {
     },
     "Disputed": {"reference": "nonblank", "amount": MONEY, "reason": "nonblank", "at": "timestamp"},
     "DisputeDecided": {"reference": "nonblank", "lost": "flag", "at": "timestamp"},
+    "FraudAlertOpened": {
+        "payment": "nonblank",
+        "reference": "nonblank",
+        "kind": {"review", "warning"},
+        "reason": "nonblank",
+        "at": "timestamp",
+    },
+    "FraudAlertClosed": {"reference": "nonblank", "outcome": "nonblank", "at": "timestamp"},
     "RefundPending": {**RESPONSE, "number": "count", "fulfillment_id": "fulfillment", "reference": "nonblank"},
     "PaymentSyncRequested": {"reason": "nonblank", "at": "timestamp"},
     "PaymentSynced": {"at": "timestamp", "unused?": [{"token": "nonblank", "amount": MONEY}]},
@@ -394,6 +402,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     },
     "AuthorizationStarted": {**SHAPES["AuthorizationStarted"], "token?": "nonblank"},
     "Authorized": {**SHAPES["Authorized"], "one_capture?": "flag", "one_use?": "flag", "taken?": "text"},
+    "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
     "FulfillmentCreated": {
         **SHAPES["FulfillmentCreated"],

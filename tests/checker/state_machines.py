@@ -86,6 +86,7 @@ _IDLE_STATES = ("authorized", "declined", "voided", "unvoidable")
 _ALWAYS_LEGAL = (
     *("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided", "PaymentKeysReserved"),
     *("PaymentSyncRequested", "PaymentSynced", "CapturedExternally", "RefundedExternally", "ExternalRefundFailed"),
+    *("FraudAlertOpened", "FraudAlertClosed"),
 )
 _FULFILLMENT = """
     new          FulfillmentCreated     created

@@ -36,6 +36,8 @@ AT_STRIPE = {
     "settle_refund failed": 2,
     "settle_refund succeeded": 1,
 }
+RADAR = {"review": 5, "warn": 2, "approve": 4, "prevent listed": 1, "prevent listed 800": 1, "prevent unlisted 800": 1}
+RADAR_OPTIONS = ({"": 1, "unlink_reviews": 1}, {"": 5, "subscription": 1})
 WEBHOOKS = {"webhook": 5, "webhook 1": 1, "webhook 3": 1, "poll": 4}
 OPERATOR = {
     "ship": 7,
@@ -74,7 +76,14 @@ def generate(seed):
     enabled = dict(rng.sample(list(weights.items()), rng.choice([8, 16, len(weights)])))
     options = [option for group in OPTIONS if (option := pick(group))]
     before = [action() for _ in range(rng.choice([0, 0, 2, 5]))]
-    return _format(options, [*before, "submit", *(action() for _ in range(rng.randint(3, 24)))])
+    actions = [*before, "submit", *(action() for _ in range(rng.randint(3, 24)))]
+    if rng.random() < 0.4:
+        options += [option for group in RADAR_OPTIONS if (option := pick(group))]
+        enabled, index = RADAR, rng.randint(0, len(before) + 3)
+        for _ in range(rng.randint(2, 5)):
+            actions[index:index] = [action(), *["poll"] * rng.randrange(2)]
+            index += rng.randint(2, 5)
+    return _format(options, actions)
 
 
 def violation(history):

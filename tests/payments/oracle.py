@@ -34,6 +34,8 @@ class Oracle:
     def __init__(self, account, total):
         self.account, self.total = account, total
         self.losses = []
+        self.alerts = []  # reviews and early fraud warnings
+        self.paid_by_refund = set()  # resolved disputes that Stripe also lists as refunds
         self.approved_refunds = self.written_off = 0
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
         self.known_captures = Counter()
@@ -48,7 +50,27 @@ class Oracle:
         return [refund for refund in self.account.all("refund") if refund["status"] != "failed"]
 
     def _disputes(self):
-        return [dispute for dispute in self.account.all("dispute") if dispute["status"] != "won"]
+        disputes = self.account.all("dispute")
+        return [item for item in disputes if item["status"] != "won" and item["id"] not in self.paid_by_refund]
+
+    def check_no_alert(self, processed_events):
+        """Check that no known review or warning applies while goods may leave, unless an operator accepted it."""
+        reviews = {review["id"]: review for review in self.account.all("review")}
+        for alert in self.alerts:
+            known = alert.known or alert.events & processed_events or self.account.now() - alert.at >= NOTICE_WITHIN
+            # A review that closed unseen can leave no trace. Its refund, dispute or void then counts as a loss.
+            review = reviews.get(alert.object_id)
+            assert not known or alert.accepted or (review and not review["open"]), (
+                f"fraud: {alert.object_id} is ignored"
+            )
+
+    def check_capture_in_review(self, intent_id, known_alerts):
+        """Check that the product captures during a known review only to keep the authorization from expiring."""
+        accepted = {alert.object_id for alert in self.alerts if alert.accepted}
+        for review in self.account.all("review"):
+            if review["open"] and review["payment_intent"] == intent_id and review["id"] in known_alerts - accepted:
+                age_s = self.account.now().timestamp() - self.account.get(f"charges/{review['charge']}")["created"]
+                assert age_s > timedelta(days=6).total_seconds(), "fraud: captured during a review"
 
     def check_charge(self, intent_id):
         """Check a capture that the product has just made. Captures that it could not know of are not its fault."""
@@ -73,7 +95,7 @@ class Oracle:
             refunded = sum(refund["amount"] for refund in self._refunds() if refund["payment_intent"] == intent)
             ours = payment.captured_on(intent), payment.refunded_on(intent)
             assert ours == (captured, refunded), f"ledger: captured and refunded {ours}, not {captured, refunded}"
-        lost = {"lost": True, "won": False}
+        lost = {"lost": True, "won": False, "prevented": True}
         theirs = {item["id"]: (item["amount"], lost.get(item["status"])) for item in self.account.all("dispute")}
         ours = {reference: (item.amount.amount, item.lost) for reference, item in payment.disputes.items()}
         assert ours == theirs, f"ledger: disputes {list(ours.values())}, not {list(theirs.values())}"
@@ -83,8 +105,10 @@ class Oracle:
 
     def check_open_order(self, items, *, closed):
         """Check an order that has had all the stock and time it needs."""
-        assert closed or {item.kind for item in items} & {"hold", "unpaid"}, "stuck: the order is open and not listed"
-        disputed = sum(item["amount"] for item in self._disputes() if item["status"] != "lost")
+        assert closed or {item.kind for item in items} & {"hold", "unpaid", "payment_check"}, (
+            "stuck: the order is open and not listed"
+        )
+        disputed = sum(item["amount"] for item in self._disputes() if item["status"] not in {"lost", "prevented"})
         assert _listed(items, "dispute") == disputed, f"unlisted: open disputes of {disputed}"
 
     def check_balance(self, shipped, items):

@@ -55,6 +55,7 @@ class Scenario:
         self.store, self.bindings = FaultyMemory(), Bindings()
         self.account = InProcessAccount(RequestHandler(lambda: self.store.now().timestamp()))
         self.account.behave(multicapture="multicapture" in options, low_balance="low_balance" in options)
+        self.account.behave(unlink_reviews="unlink_reviews" in options)
         payments = self.account.gateway(WORKER_KEY, self.bindings)
         gateways = replace(StatelessServices().gateways(), payments=payments)
         self.shop = shop = Shop(self.store, gateways)
@@ -74,6 +75,7 @@ class Scenario:
         self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
         self.polled_at = self.store.now()
         self.paused = self.lose_next = False
+        self.known_alerts = set()  # those that were recorded when the current capture started
         self.captures_before_run = self.oracle.captures()
         self._handle, self.account.handler.handle = self.account.handler.handle, self._on_request
         self._write, self.store._write = self.store._write, self._on_append
@@ -99,8 +101,34 @@ class Scenario:
             fields = {"amount": min(amount, intent["amount_received"])} if amount else {}
             self._record_loss(self.account.get(f"disputes/{self.account.dispute(intent['id'], **fields)}"))
 
+    def prevent(self, listed, amount=None):
+        """Resolve a dispute by returning the money. With `listed`, Stripe also lists that as a refund."""
+        disputed = {dispute["payment_intent"] for dispute in self.account.all("dispute")}
+        for charge in self._select("charge", lambda it: it["captured"] and not it["amount_refunded"]):
+            if charge["payment_intent"] not in disputed:
+                fields = {"status": "prevented", "case_type": "resolution"}
+                fields["amount"] = min(amount or charge["amount_captured"], charge["amount_captured"])
+                subject = self.account.get(f"disputes/{self.account.dispute(charge['payment_intent'], **fields)}")
+                if listed == "listed":
+                    self.oracle.paid_by_refund.add(subject["id"])
+                    subject = self.account.set_status(subject["id"], "refunded")
+                self._record_loss(subject)
+
+    def review(self, kind="review"):
+        for intent in self._select("payment_intent", lambda it: it["amount_capturable"] or it["amount_received"]):
+            alert = self.account.flag(intent["id"], kind)
+            events = {event["id"] for event in self.account.all("event") if event["data"]["object"]["id"] == alert}
+            self.oracle.alerts.append(Loss(alert, 0, self.store.now(), events, self.view.order.placed is None))
+
+    def warn(self):
+        self.review("fraud_warning")
+
+    def approve(self):
+        for review in self._select("review", lambda it: it["open"]):
+            self.account.approve(review["id"])
+
     def decide(self, status):
-        for dispute in self._select("dispute", lambda it: it["status"] not in {"won", status}):
+        for dispute in self._select("dispute", lambda it: it["status"] not in {"won", "prevented", status}):
             self.account.set_status(dispute["id"], status)
 
     def settle_refund(self, status):
@@ -157,7 +185,10 @@ class Scenario:
     def release(self):
         """Release all holds. That accepts only the losses that the operator could see."""
         if self.view.order.holds:
-            self._execute(ReleaseOrder)
+            for name in list(self.view.order.holds):
+                self._execute(ReleaseOrder, name=name)
+            for alert in self.oracle.alerts:
+                alert.accepted = alert.object_id in self.view.payment.fraud_alerts
             for loss in self.oracle.losses:
                 loss.accepted = loss.object_id in {*self.view.payment.disputes, *self.view.payment.external_refunds}
 
@@ -222,6 +253,8 @@ class Scenario:
             self.step(action)
         self._quiesce(2, 120, 11 * DAY, 4 * DAY)
         self.step("cancel")
+        for _ in self.account.all("review"):
+            self.step("approve")
         for _ in self.account.all("dispute"):
             self.step("decide lost")
         self._quiesce(120)
@@ -261,6 +294,7 @@ class Scenario:
             if all(run.state == "dead" or (run.state != "running" and run.due_at > now) for run in runs):
                 if self._pick_list() and self.view.payment.open is None:  # an open call may be replacing the money
                     self._check_release()
+                    self.oracle.check_no_alert(self.inbox.done)
                 return
             self.shop.wake(self.worker, ORDER)
             step_once(self.worker)
@@ -278,6 +312,7 @@ class Scenario:
             if (object_id := request.path.rpartition("/")[2]) in before:
                 self.oracle.known_captures[object_id] = before[object_id]
             for intent_id in self.oracle.captures() - before:
+                self.oracle.check_capture_in_review(intent_id, self.known_alerts)
                 self.oracle.check_charge(intent_id)
         self._run_races()
         if self.lose_next and request.method == "POST":
@@ -299,13 +334,19 @@ class Scenario:
             if not stream.startswith("stock-"):
                 self.view = extend(self.view, stream, [event])
                 self.trace(f"    {type(event).__name__}: {event.summary()}")
+                if type(event).__name__ == "CaptureStarted":
+                    self.known_alerts = set(self.view.payment.fraud_alerts)
         payment = self.view.payment
         self.bindings.update(filter(None, payment.accepted))
         for loss in self.oracle.losses:
             loss.known |= loss.object_id in {*payment.disputes, *payment.external_refunds}
+        for alert in self.oracle.alerts:
+            alert.known |= alert.object_id in payment.fraud_alerts
         if self._released().keys() - before:
             with self._deferred_errors():
                 self._check_release()
+                if not any(type(event).__name__ == "HandedOver" for _, event in request.events):
+                    self.oracle.check_no_alert(self.inbox.done)
 
     @contextmanager
     def _deferred_errors(self):
@@ -347,6 +388,9 @@ class Scenario:
         amount = self.oracle.total + 600 * (("too_much" in options) - ("too_little" in options))
         intent = {"capture_method": "automatic" if "automatic" in options else "manual"}
         intent |= {"setup_future_usage": "off_session"} if "saved" in options else {}
+        if "subscription" in options:
+            fields |= {"line_items[0][price_data][currency]": "eur", "line_items[0][price_data][unit_amount]": amount}
+            return post("checkout/sessions", fields | {"mode": "subscription"})["id"]
         if "session" not in options:
             return post("payment_intents", fields | MULTICAPTURE | intent | {"amount": amount, "currency": "eur"})["id"]
         fields |= {f"payment_intent_data[{name}]": value for name, value in intent.items()}

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands import payments as commands
-from orderwright.domain.process import capture_amounts, order_problems, payment_sync, steps
+from orderwright.domain.process import capture_amounts, fraud_alerts, order_problems, payment_sync, scheduling, steps
 from orderwright.domain.process.steps import payment_sync as sync
 from orderwright.domain.process.steps.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
@@ -46,15 +46,18 @@ def hides(kind):
 
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
 BUGS = {
-    "no sync after a wait": (201, "release", sync, "_has_waited", returns(False)),
+    "no sync after a wait": (211, "release", sync, "_has_waited", returns(False)),
     "no hold after a loss": (13, "release", payment_sync, "_holds", returns(())),
     "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
     "external captures pay for nothing": (24, "overcharge", capture_amounts, "unused_credit", returns(0)),
     "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
-    "refunds never fail": (68, "ledger", payment_state, "_refund", sets(status="succeeded")),
+    "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
-    "unused payments are not voided": (14, "authorization", payment_sync, "_unused_payments", returns(())),
+    "unused payments are not voided": (17, "authorization", payment_sync, "_unused_payments", returns(())),
     "shortfalls are not listed": (0, "unlisted", order_problems, "order_items", hides("shortfall")),
+    "fraud alerts place no hold": (7, "fraud", fraud_alerts, "hold_changes", returns(())),
+    "captures ignore reviews": (1141, "fraud", scheduling, "delays_capture", returns(False)),
+    "a resolved dispute counts twice": (145, "overstated", payment_state, "_resolving_refund", returns("")),
     "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
 
@@ -70,6 +73,12 @@ def test_the_properties_hold_in_random_histories(batch):
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_the_properties_hold_in_histories_that_once_failed(name):
     run(REGRESSIONS[name])
+
+
+@pytest.mark.parametrize("options", ["", "unlink_reviews"])
+def test_an_approved_review_lets_the_order_finish(options):
+    scenario = run(f"manual {options}: submit; review; poll; approve; poll")
+    assert scenario.oracle.captures().total() == scenario.oracle.total
 
 
 def test_the_ledger_has_the_prepayment_of_an_order_held_before_its_authorization():

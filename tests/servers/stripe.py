@@ -118,6 +118,13 @@ class InProcessAccount:
         """Open a dispute on a captured PaymentIntent and return its ID. Accepts `amount`, `status` and `case_type`."""
         return str(self._request(f"/bank/{payment}", "POST", json.dumps(fields))["id"])
 
+    def flag(self, payment: str, kind: str = "review") -> str:
+        """Give a PaymentIntent a Radar `review` or a `fraud_warning`, and return its ID."""
+        return str(self.set_status(payment, kind)["id"])
+
+    def approve(self, review: str) -> None:
+        self.post(f"reviews/{review}/approve")
+
     def set_status(self, object_id: str, status: str) -> dict[str, Any]:
         """Decide a dispute or refund as the bank."""
         return self._request(f"/bank/{object_id}", "POST", json.dumps({"status": status}))

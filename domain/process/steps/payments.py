@@ -16,7 +16,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.order.holds import RuleHold, generated_name, rule_holds
-from orderwright.domain.payment.provider_comparison import differences
+from orderwright.domain.payment.provider_comparison import captures_and_voids
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value, value_handed_over, value_ordered
 from orderwright.domain.process.jobs import JobKey
@@ -133,7 +133,7 @@ def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, c
                 one_capture=response.one_capture or context.policy.one_capture,
                 one_use=response.one_use,
             )
-            return StepResult(changes=on_payment(view, command))
+            changes, needs_sync = on_payment(view, command), response.needs_sync
         case outside.PaymentCaptured():
             changes = _record_prepayment(view, response, context)
             needs_sync = response.needs_sync
@@ -165,7 +165,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
     code = AMOUNT_MISMATCH if amount.currency == total.currency else "currency_mismatch"
     events = list(payments.decide(payments.RecordDeclined(code=code, hard=False, at=now), view.payment))
     state = outside.PaymentState(reference=reference, captured=amount, capturable=0)
-    events += differences(view.order_id, payments.DECIDER.fold(events, view.payment), state, now)
+    events += captures_and_voids(view.order_id, payments.DECIDER.fold(events, view.payment), state, now)
     changes: Changes = ((payment_stream(view.order_id), tuple(events)),)
     if not _can_hold(view):
         return changes
@@ -192,14 +192,16 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     """Cancel the order or put it on hold after a declined authorization.
 
     A hard decline cancels only if it was the first authorization; a customer who has been waiting for goods can supply
-    another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid.
+    another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid,
+    or if the customer completed a checkout that gave no verifiable payment.
     """
     note, now = f"payment declined ({response.code})", context.now
     if response.available is not None:
         note += f": {format_money(response.available)} authorized, {format_money(outstanding_value(view))} to pay"
     if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
-    until = None if _has_unpaid_shipment(view) else now + context.policy.payment_answer
+    is_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
+    until = None if is_completed or _has_unpaid_shipment(view) else now + context.policy.payment_answer
     return on_order(
         view, orders.PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until)
     )

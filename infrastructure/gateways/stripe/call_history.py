@@ -23,6 +23,7 @@ from orderwright.infrastructure.gateways.stripe.intent_status import to_authoriz
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Refund, Session
 from orderwright.infrastructure.gateways.stripe.payment_listing import with_retries
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
+from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 _HASHED = "sha256:"
 _MAX_NUMBER, _MAX_ATTEMPT = 50, 5  # the range in which to search the original of a hashed key
@@ -89,7 +90,8 @@ def _intents_of_tokens(client: Client, request: FindLostCalls) -> Iterator[tuple
 def _checkout_intent(client: Client, token: str) -> Intent | None:
     if token.startswith("cs_"):
         session = client.find_optional(f"checkout/sessions/{token}", Session)
-        token = (session and session.payment_intent) or ""
+        intent = intent_of(client, session) if session else None
+        token = intent if isinstance(intent, str) else ""
     return client.find_optional(intent_path(token), Intent, WITH_CHARGE) if token else None
 
 

@@ -5,22 +5,24 @@ a new authorization. It can request one only if the checkout saved the customer'
 """
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from datetime import datetime
 from typing import TypeVar
 
 from msgspec.structs import replace
 
 from orderwright.domain import id_encoding
-from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.outside import (
     AuthorizePayment,
     PaymentAuthorized,
     PaymentCaptured,
     PaymentDeclined,
     Pending,
+    Refused,
 )
 from orderwright.infrastructure.gateways.stripe import metadata as tags
+from orderwright.infrastructure.gateways.stripe import radar
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.intent_status import (
     AWAITING_CUSTOMER,
@@ -32,6 +34,7 @@ from orderwright.infrastructure.gateways.stripe.intent_status import (
 from orderwright.infrastructure.gateways.stripe.object_ownership import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Resource, Session
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
+from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 A = TypeVar("A")
 
@@ -70,9 +73,13 @@ class CheckoutPayments:
             response = waiting if isinstance(waiting, Pending) else replace(response, hard=False)
         if isinstance(response, PaymentAuthorized) and saved_method is None:
             response = replace(response, one_use=True)
-        if isinstance(response, PaymentAuthorized | PaymentCaptured) and tags.KEY not in intent.metadata:
-            self._tag_authorization(intent, request)
-        elif isinstance(response, Pending) or intent.status in AWAITING_CUSTOMER:
+        if isinstance(response, PaymentAuthorized | PaymentCaptured):
+            # Stripe restricts edits of an invoice's payment. The binding already protects a captured payment.
+            is_optional = object_id.startswith("cs_") and isinstance(response, PaymentCaptured)
+            with suppress(Poison) if is_optional else nullcontext():
+                self._tag_authorization(intent, request)
+            return replace(response, needs_sync=True) if radar.warnings_of(self._client, intent) else response
+        if isinstance(response, Pending) or intent.status in AWAITING_CUSTOMER:
             self._tag_waiting_order(intent_path(intent.id), intent.metadata, request)
         return response
 
@@ -82,21 +89,26 @@ class CheckoutPayments:
     def _resolve_session(self, object_id: str, request: AuthorizePayment) -> Intent | Pending | PaymentDeclined:
         """Return the PaymentIntent of a Checkout Session, or the pending or declined result if it has none.
 
-        `payment_status` is ignored, because it stays `unpaid` with manual capture (/api/checkout/sessions/object).
+        `payment_status` does not show a payment, because it stays `unpaid` with manual capture (/api/checkout/sessions/object).
         """
         session = self._client.find(f"checkout/sessions/{object_id}", Session)
         if not self._client.installation.claim(session.id, session.metadata, request.order_id):
             return PaymentDeclined(code=ANOTHER_ORDER, hard=False)
-        if session.payment_intent is not None:
-            return self._get_intent(session.payment_intent)
+        if (intent := intent_of(self._client, session)) is not None:
+            return (
+                PaymentDeclined(code=intent.code, hard=False)
+                if isinstance(intent, Refused)
+                else self._get_intent(intent)
+            )
         if session.status == "open":
             self._tag_waiting_order(f"checkout/sessions/{session.id}", session.metadata, request)
             return incomplete_payment_result(session.id, session.created, self._now())
         return PaymentDeclined(code="checkout_expired", hard=False)
 
     def _tag_authorization(self, intent: Intent, request: AuthorizePayment) -> None:
-        fields = {**tags.authorization_fields(request.order_id, request.key), **WITH_CHARGE}
-        self._client.update(intent_path(intent.id), fields, Intent)
+        if tags.KEY not in intent.metadata:
+            fields = {**tags.authorization_fields(request.order_id, request.key), **WITH_CHARGE}
+            self._client.update(intent_path(intent.id), fields, Intent)
 
     def _tag_waiting_order(self, path: str, metadata: Mapping[str, str], request: AuthorizePayment) -> None:
         """Tag the object so that webhooks can be matched to the order. Ignore errors: polling is the fallback."""

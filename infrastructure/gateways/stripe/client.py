@@ -14,6 +14,7 @@ from pydantic import BaseModel
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
+from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key as to_stripe_key  # noqa: PLC0414
 from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
@@ -25,6 +26,8 @@ M = TypeVar("M", bound=BaseModel)
 
 VERSION = "2026-11-18.endive"
 """The pinned API version. Only a version with a different release name has breaking changes (/api/versioning)."""
+
+PAGE_SIZE = 100
 
 Fields = Mapping[str, str | int]
 WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
@@ -89,10 +92,27 @@ class Client:
 
         Unlike search, lists are immediately consistent (/search).
         """
-        params = {**fields, "limit": 100}
-        while True:
-            page = read(lambda: self.find(path, expected, params))
+        for page in self.pages(path, expected, fields, read):
             yield from page.data
+
+    def pages(
+        self, path: str, expected: type[Page[T]], fields: Fields, read: Callable[[Callable[[], Page[T]]], Page[T]]
+    ) -> Iterator[Page[T]]:
+        """Iterate over the pages of a list. The page size halves whenever a response exceeds the size limit."""
+        params, limit = dict(fields), PAGE_SIZE
+
+        def next_page() -> Page[T]:
+            nonlocal limit
+            while True:
+                try:
+                    return self.find(path, expected, {**params, "limit": limit})
+                except Transient as error:
+                    if limit == 1 or not error.reason.endswith(BODY_TOO_LARGE):
+                        raise
+                    limit //= 2
+
+        while True:
+            yield (page := read(next_page))
             if not page.has_more or not page.data:
                 return
             params["starting_after"] = page.data[-1].id

@@ -1,6 +1,6 @@
 """The payment gateway adapter for Stripe: authorize, capture, void, refund and look up payments."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
@@ -28,6 +28,7 @@ from orderwright.infrastructure.gateways.stripe import (
     call_history,
     capture,
     payment_state,
+    radar,
     refund,
     void,
     webhook_events,
@@ -49,6 +50,11 @@ _REQUIRED_READS = {
     "disputes": "disputes",
     "events": "events",
     "checkout/sessions": "checkout sessions",
+}
+_OPTIONAL_READS = {
+    "reviews": "reviews (an approval may not release the order)",
+    radar.WARNINGS_PATH: "early fraud warnings (they do not stop the goods)",
+    "invoice_payments": "invoices (orders from subscription Checkout Sessions are held)",
 }
 
 
@@ -125,20 +131,25 @@ class StripeGateway:
 
     def check_permissions(self) -> None:
         """Try each kind of read. Raise `Misconfigured`, naming the resources that a restricted key cannot read."""
+        if problem := self._denied_reads(_REQUIRED_READS):
+            raise Misconfigured(problem)
+
+    def permission_warning(self) -> str:
+        """Describe the reads that a restricted key lacks although orders continue without them, if any."""
+        return self._denied_reads(_OPTIONAL_READS)
+
+    def close(self) -> None:
+        self._client.close()
+
+    def _denied_reads(self, reads: Mapping[str, str]) -> str:
         denied = []
-        for path, name in _REQUIRED_READS.items():
+        for path, name in reads.items():
             try:
                 self._client.find(path, Page[Resource], {"limit": 1})
             except KeyRefused:
                 denied.append(name)
-        if denied:
-            raise Misconfigured(
-                f"the Stripe key cannot read {', '.join(denied)}: open the API keys page of the Stripe Dashboard and"
-                " give the key access to these resources"
-            )
-
-    def close(self) -> None:
-        self._client.close()
+        advice = "open the API keys page of the Stripe Dashboard and give the key access to these resources"
+        return f"the Stripe key cannot read {', '.join(denied)}: {advice}" if denied else ""
 
     def _find_authorization(self, request: AuthorizePayment) -> Authorization | None:
         """Look up an authorization. Verifying a checkout payment moves no money, so it is simply repeated."""
@@ -153,7 +164,7 @@ def stripe_gateway(
 ) -> StripeGateway:
     """Create a Stripe gateway. Raise `Misconfigured` if the secret key is malformed.
 
-    `deadline_s` applies to each API call; an operation makes up to three and a status lookup up to four. `threads=0`
+    `deadline_s` applies to each API call; an operation makes up to five and a status lookup up to five. `threads=0`
     means a single caller.
     """
     return StripeGateway(

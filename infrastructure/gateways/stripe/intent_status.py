@@ -54,7 +54,7 @@ def to_authorization(intent: Intent, request: AuthorizePayment, now: datetime) -
             amount = from_stripe(intent.amount_received, intent.currency)
             charge = intent.latest_charge
             needs_sync = charge is not None and (charge.amount_refunded > 0 or charge.disputed)
-            return PaymentCaptured(reference=intent.id, amount=amount, needs_sync=needs_sync)
+            return PaymentCaptured(reference=intent.id, amount=amount, needs_sync=needs_sync or bool(intent.review))
         case "processing":
             return Pending(reference=intent.id, after=_PROCESSING_POLL_INTERVAL)
         case "canceled":
@@ -112,6 +112,7 @@ def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentA
         if capture_before
         else created_at + DEFAULT_AUTHORIZATION_LIFETIME,
         one_capture=not charge.supports_multicapture,
+        needs_sync=bool(intent.review),
     )
 
 

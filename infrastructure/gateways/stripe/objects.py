@@ -107,6 +107,7 @@ class Intent(Resource):
     metadata: Metadata = {}
     last_payment_error: Problem | None = None
     latest_charge: Charge | None = None
+    review: Id | None = None
 
 
 class IntentSummary(Resource):
@@ -121,14 +122,37 @@ class Session(Resource):
     status: Code | None = None
     currency: Code | None = None
     payment_intent: Id | None = None
+    invoice: Id | None = None
+    payment_status: Code | None = None
     created: Timestamp
     metadata: Metadata = {}
+
+
+class InvoicePaymentSource(_Object):
+    payment_intent: Id | None = None
+
+
+class InvoicePayment(Resource):
+    status: Code
+    payment: InvoicePaymentSource
+
+
+class Review(Resource):
+    open: bool
+    opened_reason: Code
+    reason: Code
+
+
+class FraudWarning(Resource):
+    actionable: bool
+    fraud_type: Code
 
 
 class Refund(Resource):
     status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"]
     amount: Amount
     currency: Code
+    created: Timestamp = 0
     failure_reason: Code | None = None
     payment_intent: Id | None = None
     metadata: Metadata = {}
@@ -144,6 +168,7 @@ class DisputedMethod(_Object):
 
 class Dispute(Resource):
     status: Code
+    created: Timestamp = 0
     payment_method_details: DisputedMethod | None = None
     reason: Code
     amount: Amount

@@ -6,10 +6,10 @@ See docs.stripe.com/api/payment_intents/list.
 import time
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
-from functools import partial
 from typing import TypeVar
 
 from orderwright.domain import id_encoding
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.infrastructure.gateways.stripe import metadata
@@ -20,7 +20,6 @@ from orderwright.infrastructure.gateways.stripe.response_classification import K
 
 T = TypeVar("T")
 
-PAGE_SIZE = 100
 RETRY_DELAYS_S = (0.5, 2.0, 8.0)
 
 
@@ -31,19 +30,15 @@ class StripePaymentListing:
         self._client = client
 
     def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
-        fields: dict[str, str | int] = {"limit": PAGE_SIZE, "expand[]": "data.latest_charge"}
+        fields: dict[str, str | int] = {"expand[]": "data.latest_charge"}
         if since is not None:
             fields["created[gte]"] = max(0, int(since.timestamp()))
-        while True:
-            page = with_retries(partial(self._client.find, "payment_intents", Page[Intent], fields))
+        for page in self._client.pages("payment_intents", Page[Intent], fields, with_retries):
             yield [
                 _to_payment(intent, intent.latest_charge.amount_refunded if intent.latest_charge else 0)
                 for intent in page.data
                 if not self._client.installation.is_foreign(intent.metadata)
             ]
-            if not page.has_more or not page.data:
-                return
-            fields["starting_after"] = page.data[-1].id
 
     def get(self, reference: str) -> ProviderPayment | None:
         """Return one payment, or None if it is missing or belongs to another installation.
@@ -71,14 +66,18 @@ def with_retries(read: Callable[[], T]) -> T:
 
 
 def _to_payment(intent: Intent, refunded: int) -> ProviderPayment:
-    charge = intent.latest_charge
+    charge, currency = intent.latest_charge, intent.currency.upper()
+
+    def convert(amount: int) -> int:
+        return from_stripe(amount, currency).amount if currency in EXPONENTS else amount
+
     return ProviderPayment(
         reference=intent.id,
         order_id=id_encoding.encode_id(intent.metadata.get(metadata.ORDER, "")),
-        currency=intent.currency.upper(),
-        capturable=from_stripe(intent.amount_capturable, intent.currency).amount,
-        captured=from_stripe(intent.amount_received, intent.currency).amount,
-        refunded=from_stripe(refunded, intent.currency).amount,
+        currency=currency,
+        capturable=convert(intent.amount_capturable),
+        captured=convert(intent.amount_received),
+        refunded=convert(refunded),
         disputed=charge is not None and charge.disputed,
         at=datetime.fromtimestamp((charge or intent).created, UTC),
     )

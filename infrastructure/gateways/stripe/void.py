@@ -14,6 +14,7 @@ from orderwright.infrastructure.gateways.stripe.client import (
 )
 from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem, Session
+from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 
 def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
@@ -44,8 +45,8 @@ def _void_session(client: Client, request: VoidPayment) -> PaymentVoided | Refus
     """Expire an open Checkout Session, which also cancels its PaymentIntent, or void the payment of a completed one."""
     path = f"checkout/sessions/{request.authorization}"
     session = client.find(path, Session)
-    if session.status == "complete" and session.payment_intent:
-        return void(client, replace(request, authorization=session.payment_intent))
+    if session.status == "complete" and (intent := intent_of(client, session)):
+        return intent if isinstance(intent, Refused) else void(client, replace(request, authorization=intent))
     if session.status == "open":
         expired = client.send(f"{path}/expire", to_stripe_key(f"{request.key}:expire"), {}, Session)
         if isinstance(expired, Problem):

@@ -36,6 +36,10 @@ EVENT_TYPES = (
     "refund.failed",
     "charge.dispute.created",
     "charge.dispute.closed",
+    "review.opened",
+    "review.closed",
+    "radar.early_fraud_warning.created",
+    "radar.early_fraud_warning.updated",
 )
 """The event list accepts at most 20 types."""
 
@@ -93,7 +97,7 @@ def find_order(client: Client, webhook: WebhookEvent) -> str:
         return orders.get(webhook.payment) or orders[webhook.about]
     if webhook.captured is not None or not webhook.payment:
         return webhook.order_id
-    # Refunds and disputes do not carry the payment's metadata.
+    # Refunds, disputes and Radar's objects do not carry the payment's metadata.
     intent = client.find(intent_path(webhook.payment), Intent, WITH_CHARGE)
     return "" if client.installation.is_foreign(intent.metadata) else _order_id(intent.metadata)
 

@@ -34,10 +34,13 @@ WHERE h.received_at < clock_timestamp() - CASE WHEN h.kind LIKE 'charge.dispute.
     ELSE interval '30 days' END
 
 -- name: claim_cursor
--- The first poll covers the previous day.
-INSERT INTO provider_event_cursor AS c (newest_event_at) VALUES (clock_timestamp() - interval '1 day')
+-- The first poll covers the previous day. Stripe allows 500 reads per transaction but only 10,000 a month for a quiet
+-- account, so the interval is at least 10 minutes after an hour without an event, unless the last poll failed.
+INSERT INTO provider_event_cursor AS c (newest_event_at, succeeded_at)
+VALUES (clock_timestamp() - interval '1 day', clock_timestamp() - interval '1 sec')
 ON CONFLICT (single_row) DO UPDATE SET started_at = clock_timestamp()
-WHERE c.started_at <= clock_timestamp() - %(interval)s
+WHERE c.started_at <= clock_timestamp() - CASE WHEN c.newest_event_at > clock_timestamp() - interval '1 hour'
+    OR c.started_at > c.succeeded_at THEN %(interval)s ELSE greatest(%(interval)s, interval '10 min') END
 RETURNING c.newest_event_at
 
 -- name: advance_cursor
@@ -70,5 +73,5 @@ SELECT count(*) FILTER (WHERE h.received_at > clock_timestamp() - interval '1 da
     coalesce(max(h.trouble) FILTER (WHERE h.followed_at IS NULL
         OR h.followed_at > clock_timestamp() - interval '1 day'), ''),
     max(h.received_at),
-    (SELECT c.succeeded_at FROM provider_event_cursor c WHERE c.started_at > c.succeeded_at + interval '10 min')
+    (SELECT c.succeeded_at FROM provider_event_cursor c WHERE c.started_at > c.succeeded_at + interval '20 min')
 FROM hints h

@@ -9,7 +9,8 @@ class Card:
     """The simulated behavior of a payment method.
 
     `max_digits` limits the amount. `refund` is the final outcome of refunds. `disputed` opens a
-    dispute as soon as the payment is captured.
+    dispute as soon as the payment is captured. `reviewed` places the payment in a Radar review, and `warned` gives it an
+    early fraud warning.
     """
 
     decline: str = ""
@@ -20,6 +21,8 @@ class Card:
     max_digits: int = 12
     refund: Literal["succeeds", "takes_time", "fails_later"] = "succeeds"
     disputed: bool = False
+    reviewed: bool = False
+    warned: bool = False
 
     @property
     def debit(self) -> bool:
@@ -39,6 +42,8 @@ CARDS = {
     "pm_card_visa_chargeDeclinedLostCard": Card(decline="lost_card", advice=DO_NOT_RETRY),
     "pm_card_visa_chargeDeclinedStolenCard": Card(decline="stolen_card", advice=DO_NOT_RETRY),
     "pm_card_createDispute": Card(disputed=True),
+    "pm_card_riskLevelElevated": Card(reviewed=True),
+    "pm_card_createIssuerFraudRecord": Card(warned=True),
     "pm_card_pendingRefund": Card(refund="takes_time"),
     "pm_card_refundFail": Card(refund="fails_later"),
     "pm_usBankAccount_success": Card(type="us_bank_account", max_digits=8),

@@ -22,6 +22,7 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateSession) -> Strip
         currency=body.line_items[0].price_data.currency,
         customer=body.customer,
         expires_at=store.now() + int(DAY_S),
+        invoice=None,
         metadata=dict(body.metadata) or (None if behavior.null_metadata else {}),
         mode=body.mode,
         payment_intent=None,
@@ -29,6 +30,7 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateSession) -> Strip
         payment_method_options=body.payment_method_options,
         payment_status="unpaid",
         status="open",
+        subscription_data=body.subscription_data.model_dump(),
         url=None,
     )
 
@@ -42,6 +44,8 @@ def update(store: ObjectStore, object_id: str, body: UpdateSession) -> StripeObj
 def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> StripeObject:
     """Pay as the customer. With manual capture, the session stays `unpaid` although the funds are authorized."""
     session = _get_open(store, object_id)
+    if session["mode"] == "subscription":
+        return _subscribe(store, behavior, session, method)
     body = CreateIntent(
         amount=session["amount_total"],
         currency=session["currency"],
@@ -52,6 +56,25 @@ def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> 
     )
     session["payment_intent"] = session["payment_intent"] or intents.create(store, behavior, body)["id"]
     complete(store, intents.confirm(store, behavior, session["payment_intent"], ConfirmIntent(payment_method=method)))
+    return session
+
+
+def _subscribe(store: ObjectStore, behavior: Behavior, session: StripeObject, method: str) -> StripeObject:
+    """Pay the first invoice. The session refers only to that invoice, which has no payment during a trial."""
+    invoice, is_trial = store.add("in", "invoice")["id"], session["subscription_data"]["trial_period_days"] > 0
+    status = "no_payment_required"
+    if not is_trial:
+        body = CreateIntent(
+            amount=session["amount_total"], currency=session["currency"], payment_method=method, confirm=True
+        )
+        intent = intents.create(store, behavior, body)
+        status = "paid" if intent["status"] == "succeeded" else "unpaid"
+        payment = {"type": "payment_intent", "payment_intent": intent["id"]}
+        store.add(
+            "inpay", "invoice_payment", invoice=invoice, payment=payment, status="paid" if status == "paid" else "open"
+        )
+    session.update(status="complete", payment_status=status, invoice=invoice)
+    store.emit_event("checkout.session.completed", session)
     return session
 
 

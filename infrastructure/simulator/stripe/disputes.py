@@ -4,6 +4,7 @@ The shop wins a dispute by submitting the text `winning_evidence` as evidence, a
 `losing_evidence`. Stripe's test mode works the same way (docs.stripe.com/testing).
 """
 
+from orderwright.infrastructure.simulator.stripe import radar
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import UpdateDispute
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
@@ -47,6 +48,7 @@ def create(
         is_charge_refundable=status != "needs_response" and case_type != "resolution",
     )
     store.emit_event("charge.dispute.created", dispute)
+    radar.after_reversal(store, charge, "disputed")
     if status == "needs_response":
         store.emit_event("charge.dispute.funds_withdrawn", dispute)
     return dispute

@@ -1,6 +1,6 @@
 """Create, confirm, capture and cancel payments (PaymentIntents) in the fake Stripe server."""
 
-from orderwright.infrastructure.simulator.stripe import disputes
+from orderwright.infrastructure.simulator.stripe import disputes, radar
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
@@ -41,6 +41,7 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateIntent) -> Stripe
         next_action=None,
         payment_method=body.payment_method,
         payment_method_options=body.payment_method_options,
+        review=None,
         setup_future_usage=body.setup_future_usage,
         status="requires_confirmation" if body.payment_method else "requires_payment_method",
     )
@@ -121,6 +122,7 @@ def mark_cancelled(store: ObjectStore, intent: StripeObject, reason: str | None)
     """Cancel the intent and release the uncaptured amount."""
     intent.update(status="canceled", canceled_at=store.now(), cancellation_reason=reason, amount_capturable=0)
     store.emit_event("payment_intent.canceled", intent)
+    radar.close_review(store, intent, "canceled")
 
 
 def succeed(store: ObjectStore, intent: StripeObject) -> None:
@@ -186,6 +188,10 @@ def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: 
         store.emit_event("payment_intent.amount_capturable_updated", intent)
     else:
         succeed(store, intent)
+    if card.reviewed:
+        radar.open_review(store, intent, "rule")
+    if card.warned:
+        radar.warn(store, intent)
 
 
 def _details(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> StripeObject:

@@ -3,6 +3,7 @@
 A refund can stay pending for a while. A refund can also report success at first and change to failed later.
 """
 
+from orderwright.infrastructure.simulator.stripe import radar
 from orderwright.infrastructure.simulator.stripe.customers import get_card
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import CreateRefund
@@ -16,6 +17,11 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateRefund) -> Stripe
         raise invalid_request(f"Charge {charge['id']} has no captured amount to refund.", param="amount")
     if any(obj["charge"] == charge["id"] and not obj["is_charge_refundable"] for obj in store.all("dispute")):
         raise invalid_request(f"Charge {charge['id']} has been charged back.", code="charge_disputed")
+    return issue(store, behavior, charge, body)
+
+
+def issue(store: ObjectStore, behavior: Behavior, charge: StripeObject, body: CreateRefund) -> StripeObject:
+    """Refund a charge, even a disputed one."""
     refundable = charge["amount_captured"] - charge["amount_refunded"]
     if refundable == 0:
         raise invalid_request(f"Charge {charge['id']} has already been refunded.", code="charge_already_refunded")
@@ -41,6 +47,7 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateRefund) -> Stripe
     )
     store.emit_event("refund.created", refund)
     store.emit_event("charge.refunded", charge)
+    radar.after_reversal(store, charge, "refunded_as_fraud" if body.reason == "fraudulent" else "refunded")
     return refund
 
 

@@ -55,6 +55,10 @@ class ListRefundsOrDisputes(Page):
     payment_intent: str | None = None
 
 
+class ListInvoicePayments(Page):
+    invoice: str | None = None
+
+
 class ListEvents(Page):
     type: str | None = None
     types: Annotated[list[str], Field(max_length=20)] = []
@@ -132,11 +136,16 @@ class IntentData(BaseModel):
     metadata: Metadata = {}
 
 
+class SubscriptionData(BaseModel):
+    trial_period_days: Annotated[int, Field(ge=0)] = 0
+
+
 class CreateSession(Body):
-    mode: Literal["payment"]
+    mode: Literal["payment", "subscription"]
     line_items: Annotated[list[Item], Field(min_length=1)]
     payment_intent_data: IntentData = IntentData()
     payment_method_options: dict[str, dict[str, str]] = {}
+    subscription_data: SubscriptionData = SubscriptionData()
     client_reference_id: str | None = None
     customer: str | None = None
     success_url: str | None = None

@@ -15,10 +15,10 @@ from urllib.parse import parse_qsl
 
 from pydantic import ValidationError
 
-from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, refunds, routes
+from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, radar, refunds, routes
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyStore, Reply
-from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, to_api_error
+from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, CreateRefund, to_api_error
 from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
@@ -131,14 +131,24 @@ class RequestHandler:
         catch_up(store, self._behavior)
         if object_id.startswith("re_"):
             return refunds.set_status(store, store.get("refund", object_id), action.status)
+        if object_id.startswith("dp_") and action.status == "refunded":  # Stripe may list a resolution as a refund
+            dispute = store.get("dispute", object_id)
+            charge = store.get("charge", dispute["charge"])
+            return refunds.issue(store, self._behavior, charge, CreateRefund(amount=dispute["amount"]))
         if object_id.startswith("dp_"):
             return disputes.set_status(store, store.get("dispute", object_id), action.status)
-        charge = store.get("charge", store.get("payment_intent", object_id)["latest_charge"])
+        intent = store.get("payment_intent", object_id)
+        if action.status == "review":
+            return radar.open_review(store, intent, "manual")
+        if action.status == "fraud_warning":
+            return radar.warn(store, intent)
+        charge = store.get("charge", intent["latest_charge"])
         return disputes.create(store, charge, action.amount, action.status, action.case_type)
 
 
 def _check_permission(request: Request, behavior: Behavior) -> None:
-    resource = request.path.replace("checkout/", "checkout_").split("/")[2].removesuffix("s")
+    path = request.path.replace("checkout/", "checkout_").replace("radar/", "").replace("invoice_payments", "invoices")
+    resource = path.split("/")[2].removesuffix("s")
     permission = f"{resource}_{'read' if request.method == 'GET' else 'write'}"
     if _api_key(request).startswith("rk_") and permission in behavior.denied:
         raise ApiError(403, "invalid_request_error", f"The provided key lacks the 'rak_{permission}' permission.")
@@ -247,6 +257,8 @@ def catch_up(store: ObjectStore, behavior: Behavior) -> None:
     for session in store.all("checkout.session"):
         if session["status"] == "open" and now >= session["expires_at"]:
             checkout.expire(store, session["id"])
+    if behavior.unlink_reviews:
+        radar.unlink_closed_reviews(store)
 
 
 def _expire(store: ObjectStore, behavior: Behavior, intent: StripeObject) -> None:

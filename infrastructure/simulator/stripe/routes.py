@@ -6,12 +6,20 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from orderwright.infrastructure.simulator.stripe import checkout, customers, disputes, intents, refunds, request_bodies
+from orderwright.infrastructure.simulator.stripe import (
+    checkout,
+    customers,
+    disputes,
+    intents,
+    radar,
+    refunds,
+    request_bodies,
+)
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
-_ID = re.compile(r"(?:pi|ch|re|evt|cus|pm|cs|dp)_")
+_ID = re.compile(r"(?:pi|ch|re|evt|cus|pm|cs|dp|prv)_")
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +89,10 @@ _GET_ROUTES: Mapping[str, Route] = {
     "checkout/sessions": _list_route("checkout.session", request_bodies.ListChargesOrSessions),
     "disputes": _list_route("dispute", request_bodies.ListRefundsOrDisputes),
     "disputes/*": _retrieve_route("dispute"),
+    "reviews": _list_route("review", request_bodies.Page),
+    "reviews/*": _retrieve_route("review"),
+    "radar/early_fraud_warnings": _list_route(radar.WARNING, request_bodies.ListRefundsOrDisputes),
+    "invoice_payments": _list_route("invoice_payment", request_bodies.ListInvoicePayments),
     "customers/*": _retrieve_route("customer"),
     "checkout/sessions/*": _retrieve_route("checkout.session"),
 }
@@ -112,6 +124,7 @@ _POST_ROUTES: Mapping[str, Route] = {
     "checkout/sessions/*/expire": Route(
         request_bodies.NoParameters, lambda store, _, cs, __: checkout.expire(store, cs)
     ),
+    "reviews/*/approve": Route(request_bodies.NoParameters, lambda store, _, prv, __: radar.approve(store, prv)),
     "customers": Route(request_bodies.CreateCustomer, lambda store, _, __, body: customers.create(store, body)),
     "payment_methods/*/attach": Route(
         request_bodies.Attach, lambda store, _, pm, body: customers.attach(store, pm, body)

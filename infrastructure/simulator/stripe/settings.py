@@ -27,6 +27,7 @@ class Behavior(BaseModel):
     multicapture: Annotated[bool, Field(description="whether the account supports multicapture")] = False
     low_balance: Annotated[bool, Field(description="whether new refunds stay pending for lack of funds")] = False
     null_metadata: Annotated[bool, Field(description="whether sessions and refunds have null for no metadata")] = False
+    unlink_reviews: Annotated[bool, Field(description="whether a payment stops naming its closed review")] = False
     denied: Annotated[tuple[str, ...], Field(description="permissions that rk_ keys lack, e.g. dispute_read")] = ()
     hold_s: Annotated[float, Field(ge=0, description="lifetime of an authorization")] = 7 * DAY_S
     bank_s: Annotated[float, Field(ge=0, description="time until a bank debit or a delayed refund settles")] = 3 * DAY_S

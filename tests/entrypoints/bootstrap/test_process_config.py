@@ -37,7 +37,7 @@ STRIPE_POLICY = {
     [
         ({}, {}, 15, 15, {}),
         ({"payment_service": "https://pay.example", "carrier_service": "manual"}, {}, 15, 15, {}),
-        ({"payment_service": "stripe"}, STRIPE_POLICY, 40, 40, {}),
+        ({"payment_service": "stripe"}, STRIPE_POLICY, 55, 55, {}),
         (
             {"carrier_service": "easypost"},
             {"label_keys_expire": False},

@@ -9,6 +9,7 @@ from orderwright.domain.errors import Transient
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 from tests.infrastructure.gateways.stripe.stripe_shop import TOTAL, StripeShop
+from tests.support.faulty_stores import FaultyPostgres
 from tests.support.shop import drive
 
 
@@ -32,3 +33,17 @@ def test_an_interrupted_poll_loses_no_event_of_a_closed_order(database, stripe_a
         drive(shop, lambda: shop.view("o1").payment.refunded_on(payment) == 500)
         assert shop.event_types("o1").count("PaymentSyncRequested") == 1
         assert inbox.claim_cursor(timedelta(0)) > stripe_account.now() - timedelta(minutes=5)
+
+
+@pytest.mark.parametrize(
+    ("last_event", "last_poll", "polls"),
+    [("50 min", "2 min", True), ("2 hours", "9 min", False), ("2 hours", "11 min", True)],
+)
+def test_polling_slows_down_after_an_hour_without_an_event(database, last_event, last_poll, polls):
+    with closing(FaultyPostgres(database)) as store:
+        store.sql(
+            "INSERT INTO provider_event_cursor (newest_event_at, started_at, succeeded_at) VALUES "
+            f"(now() - interval '{last_event}', now() - interval '{last_poll}', now() - interval '{last_poll}')"
+        )
+        assert (store.webhooks.claim_cursor(timedelta(minutes=1)) is not None) == polls
+        assert store.webhooks.counts().polling_fails_since is None

@@ -29,6 +29,7 @@ from orderwright.domain.process import Policy
 from orderwright.domain.process.payment_balance import balance
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.domain.examples import an_order
+from tests.servers.stripe import SECRET_KEY
 from tests.support.faulty_stores import FaultyMemory
 from tests.support.shop import RecordingGateway, Shop, order_placed_request, step_once
 
@@ -39,8 +40,8 @@ AUTOMATIC = {"capture_method": "automatic"}
 class OneOrder(Shop):
     """A shop with a manual warehouse and one order. Every action runs the worker until no job is due."""
 
-    def __init__(self, account):
-        self.account, self.gateway, world = account, account.gateway(), RecordingGateway()
+    def __init__(self, account, secret_key=SECRET_KEY):
+        self.account, self.gateway, world = account, account.gateway(secret_key), RecordingGateway()
         world._outside = DecryptingGateway(replace(world.services.gateways(), payments=self.gateway), world.key_store)
         super().__init__(FaultyMemory(), world)
         self.store.clock.now = self.started = account.now()
@@ -376,6 +377,37 @@ def test_a_cancelled_order_is_not_refunded_after_a_prevented_dispute_returned_th
     shop.do(CancelOrder)
     assert not shop.world.requests(RefundPayment)
     assert balance(shop.view("o1")).kept == 0
+
+
+@pytest.mark.parametrize("listing", ["never", "at once", "later"])
+@pytest.mark.parametrize("amount", [500, TOTAL])
+def test_a_resolved_dispute_counts_once_whether_or_not_stripe_lists_a_refund(shop, listing, amount):
+    payment = shop.submit(shop.paid(**AUTOMATIC))
+    resolved = shop.account.dispute(payment, status="prevented", case_type="resolution", amount=amount)
+    if listing == "later":
+        shop.notify()
+    if listing != "never":
+        shop.account.set_status(resolved, "refunded")
+    shop.notify()
+    shop.do(SyncPayment)
+    view = shop.view("o1")
+    assert balance(view).kept == TOTAL - amount
+    assert shop.event_types("o1").count("DisputeDecided") == 1 + (listing == "later")
+    shop.do(CancelOrder)
+    assert sum(request.amount.amount for request, _ in shop.world.requests(RefundPayment)) == TOTAL - amount
+    assert balance(shop.view("o1")).kept == 0
+
+
+@pytest.mark.parametrize(("age_minutes", "amount", "missing"), [(1, 500, 500), (60, 500, 1000), (1, 300, 800)])
+def test_only_a_recent_refund_of_the_disputed_amount_is_the_resolution(shop, age_minutes, amount, missing):
+    payment = shop.submit(shop.paid(**AUTOMATIC))
+    shop.ship()
+    refund(shop.account, payment, amount)
+    shop.notify()
+    shop.wait(minutes=age_minutes)
+    shop.account.dispute(payment, status="prevented", case_type="resolution", amount=500)
+    shop.notify()
+    assert balance(shop.view("o1")).shortfall == missing
 
 
 def test_a_cancelled_order_is_refunded_only_if_the_shop_wins_the_dispute(shop):

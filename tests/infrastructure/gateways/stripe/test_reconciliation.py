@@ -11,7 +11,7 @@ from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
-from orderwright.infrastructure.gateways.stripe import payment_listing
+from orderwright.infrastructure.gateways.stripe import client
 from tests.infrastructure.gateways.stripe.builders import eur
 from tests.infrastructure.gateways.stripe.stripe_shop import TOTAL
 from tests.servers.stripe import StripeAccount
@@ -26,7 +26,7 @@ def differences(shop, listing=None, grace_period=timedelta(0), since=None):
 
 def test_matching_payments_need_one_request_per_page(stripe_shop, stripe_account, monkeypatch):
     shop, paid = stripe_shop, stripe_account.paid
-    monkeypatch.setattr(payment_listing, "PAGE_SIZE", 2)
+    monkeypatch.setattr(client, "PAGE_SIZE", 2)
     card = f"{stripe_account.customer()}/pm_card_visa"
     shop.submit({"a": card, "b": paid(TOTAL), "c": paid(TOTAL), "d": paid(TOTAL, capture_method="automatic")})
     for name in "cd":
