@@ -292,7 +292,8 @@ class LabelBought(Struct, frozen=True, kw_only=True):
     """A purchased label. If `followed` is false, `tracking` is only an internal name and cannot be tracked.
 
     `voidable` means that staff can void the label at the shipping provider, so tracking starts before shipment.
-    `cost` is zero if the price is unknown.
+    `cost` is zero if the price is unknown. `paper_forms` is the number of customs forms that must travel with the
+    parcel on paper, and `forms` holds those whose files are available.
     """
 
     tracking: str
@@ -302,6 +303,8 @@ class LabelBought(Struct, frozen=True, kw_only=True):
     tracking_url: str = ""
     document: LabelDocument | None = None
     voidable: bool = False
+    paper_forms: int = 0
+    forms: tuple[LabelDocument, ...] = ()
 
 
 class RefundLabel(Struct, frozen=True, kw_only=True):

@@ -26,6 +26,11 @@ class LabelFiles(Protocol):
         """Return the file, or None if there is none."""
 
 
+def form_key(label_key: str, number: int) -> str:
+    """Return the key in `LabelFiles` of a label's paper customs form. Numbers start at 1 and have no gaps."""
+    return f"{label_key}:form:{number}"
+
+
 class CarrierShipments(Protocol):
     """Records the carrier's shipment ID for each label request, for carrier APIs without idempotency keys."""
 

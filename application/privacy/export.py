@@ -67,8 +67,9 @@ class Export:
         }
 
     def _label_files(self, history: Sequence[RecordedEvent]) -> Iterator[dict[str, str]]:
-        """Yield the file of each label request, even if the label was voided or its purchase is not recorded yet."""
-        for key in [row.event.key for row in history if isinstance(row.event, LabelStarted | ReturnLabelCallStarted)]:
+        """Yield the files of each label request, even if the label was voided or its purchase is not recorded yet."""
+        requests = [row.event.key for row in history if isinstance(row.event, LabelStarted | ReturnLabelCallStarted)]
+        for key in [key for request in requests for key in (request, *self.labels.form_keys(request))]:
             try:
                 label = self.labels.by_key(key)
             except CommandRefused:

@@ -50,7 +50,8 @@ class PrintBatch:
     """One printable file. `content` is empty if nothing could be printed.
 
     `parcels` lists the file's parcels in page order, as `ORDER/NUMBER`. `has_more` is true if the pick list has more
-    parcels than fit in one batch.
+    parcels than fit in one batch. `forms_left_out` lists the parcels whose label is in the file, but whose paper
+    customs forms must be printed separately.
     """
 
     content: bytes = field(repr=False)
@@ -58,6 +59,7 @@ class PrintBatch:
     parcels: tuple[str, ...]
     skipped: tuple[SkippedParcel, ...]
     has_more: bool
+    forms_left_out: tuple[str, ...] = ()
 
 
 def check_batch_size(count: int) -> None:

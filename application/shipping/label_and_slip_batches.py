@@ -1,4 +1,4 @@
-"""Build one printable file with the labels or packing slips of the selected parcels.
+"""Build one printable file with the labels, customs forms or packing slips of the selected parcels.
 
 These documents contain personal data, so this module logs the access.
 """
@@ -50,9 +50,9 @@ class PrintBatchBuilder:
     log_data_access: Callable[[str, Sequence[str]], None]
 
     def labels(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
-        """Return the current labels of the selected parcels."""
+        """Return the current labels of the selected parcels, each followed by its paper customs forms if possible."""
         selected, skipped, has_more = self._select(selection)
-        file, included, content = LabelFile(), [], b""
+        file, included, left_out, content = LabelFile(), [], [], b""
         for parcel in selected:
             if selection.pick_list and parcel.view.fulfillments[parcel.number].is_pickup():
                 continue  # needs no label, so the batch is complete without it
@@ -61,8 +61,37 @@ class PrintBatchBuilder:
                 included.append(parcel)
             except CommandRefused as error:
                 skipped.append(SkippedParcel(parcel.order_id, parcel.number, str(error)))
+                continue
+            try:
+                self._add_forms(file, parcel)
+            except CommandRefused:
+                left_out.append(parcel)
         if included and not (skipped and all_or_nothing):
             self.log_data_access(actor, [f"label of parcel {p.number} of order {p.order_id}" for p in included])
+            content = file.content()
+        return PrintBatch(
+            content=content,
+            media_type=file.media_type,
+            parcels=_names(included),
+            skipped=tuple(skipped),
+            has_more=has_more,
+            forms_left_out=_names(left_out),
+        )
+
+    def forms(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
+        """Return only the paper customs forms of the selected parcels."""
+        selected, skipped, has_more = self._select(selection)
+        file, included, content = LabelFile(), [], b""
+        for parcel in selected:
+            try:
+                if self._add_forms(file, parcel):
+                    included.append(parcel)
+                elif not selection.pick_list:
+                    skipped.append(SkippedParcel(parcel.order_id, parcel.number, "it needs no paper customs form"))
+            except CommandRefused as error:
+                skipped.append(SkippedParcel(parcel.order_id, parcel.number, str(error)))
+        if included and not (skipped and all_or_nothing):
+            self.log_data_access(actor, [f"customs forms of parcel {p.number} of order {p.order_id}" for p in included])
             content = file.content()
         return PrintBatch(
             content=content,
@@ -95,6 +124,16 @@ class PrintBatchBuilder:
         if reason := reason_not_to_ship(parcel.view, parcel.number):
             raise CommandRefused(reason)
         file.add(label)
+
+    def _add_forms(self, file: LabelFile, parcel: _Parcel) -> bool:
+        """Append the parcel's paper customs forms, and return whether it has any."""
+        if not parcel.view.fulfillments[parcel.number].paper_forms:
+            return False
+        forms = self.documents.forms_of_parcel(parcel.order_id, parcel.number)
+        if reason := reason_not_to_ship(parcel.view, parcel.number):
+            raise CommandRefused(reason)
+        file.add(*forms)
+        return True
 
     def _slip(self, parcel: _Parcel) -> Slip:
         stream = fulfillment_stream(parcel.view.order_id, parcel.number)

@@ -1,10 +1,12 @@
 """Load and decrypt shipping label files for printing."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import count
 
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.shipping_labels import LabelFiles
+from orderwright.application.ports.shipping_labels import LabelFiles, form_key
 from orderwright.application.ports.store import EventReader
 from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.errors import CommandRefused
@@ -25,6 +27,25 @@ class LabelDocuments:
 
     def of_parcel(self, order_id: str, number: int) -> LabelDocument:
         """Return a parcel's current label, given the shop's order ID. A label that must not be used is refused."""
+        return self.by_key(self._usable_label(order_id, number)[0])
+
+    def forms_of_parcel(self, order_id: str, number: int) -> list[LabelDocument]:
+        """Return the paper customs forms of a parcel's current label. Raises `CommandRefused` if one is missing."""
+        key, needed = self._usable_label(order_id, number)
+        forms = [self.by_key(name) for name in self.form_keys(key)] if needed else []
+        if len(forms) < needed:
+            raise CommandRefused("a customs form has no stored file; print the forms at the shipping provider")
+        return forms
+
+    def form_keys(self, label_key: str) -> Iterator[str]:
+        """Yield the keys of a label's stored customs forms."""
+        for number in count(1):
+            if self.files.get(key := form_key(label_key, number)) is None:
+                return
+            yield key
+
+    def _usable_label(self, order_id: str, number: int) -> tuple[str, int]:
+        """Return the key of a parcel's current label and the number of its paper forms."""
         stored_id = encode_id(order_id)
         view = view_of(stored_id, self.store.read_orders([stored_id]))
         if view.order.placed is None:
@@ -42,7 +63,7 @@ class LabelDocuments:
         ):
             if applies:
                 raise CommandRefused(f"parcel {number} has no label to print: {reason}")
-        return self.by_key(f"{fulfillment_id(stored_id, number)}:label:{parcel.labels}")
+        return f"{fulfillment_id(stored_id, number)}:label:{parcel.labels}", parcel.paper_forms
 
     def of_return(self, order_id: str, number: int) -> LabelDocument:
         """Return the label of a return, given the shop's order ID."""

@@ -28,15 +28,18 @@ class LabelFile:
         self.media_type = ""
         self._parts: list[bytes] = []
 
-    def add(self, label: LabelDocument) -> None:
-        """Append a label. Raises `CommandRefused` if it is unreadable or needs a different type of file."""
-        media_type = _FILE_TYPES[label.media_type]
-        if self.media_type not in {"", media_type}:
-            raise CommandRefused(
-                f"the label has a different format ({label.media_type}) from the other labels in the batch; "
-                "print it separately"
-            )
-        self._parts.append(_as_pdf(label) if media_type == PDF else label.content)
+    def add(self, *labels: LabelDocument) -> None:
+        """Append all labels or none. Raises `CommandRefused` if one is unreadable or needs a different type of file."""
+        media_type, parts = self.media_type, []
+        for label in labels:
+            media_type = media_type or _FILE_TYPES[label.media_type]
+            if media_type != _FILE_TYPES[label.media_type]:
+                raise CommandRefused(
+                    f"the label has a different format ({label.media_type}) from the other labels in the batch; "
+                    "print it separately"
+                )
+            parts.append(_as_pdf(label) if media_type == PDF else label.content)
+        self._parts += parts
         self.media_type = media_type
 
     def content(self) -> bytes:

@@ -38,6 +38,7 @@ class PickListEntry(NamedTuple):
     tracking: str
     due: datetime | None
     pickup: bool
+    paper_forms: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,4 +121,5 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         tracking=parcel.tracking or "",
         due=parcel.due,
         pickup=parcel.is_pickup(),
+        paper_forms=parcel.paper_forms if parcel.tracking else 0,
     )

@@ -46,6 +46,7 @@ class RecordLabel(Struct, frozen=True, kw_only=True):
     followed: bool = True
     tracking_url: str = ""
     voidable: bool = False
+    paper_forms: int = 0
 
 
 class RecordLabelVoided(Struct, frozen=True, kw_only=True):

@@ -74,10 +74,11 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     If `followed` is true, Orderwright bought the label and can track the parcel. If it is false, staff buy the label
     outside Orderwright, and `tracking` is an internal ID instead of a tracking number.
 
-    `voidable` is true if staff can void the label directly at the shipping provider.
+    `voidable` is true if staff can void the label directly at the shipping provider. `paper_forms` is the number of
+    customs forms that the provider did not file electronically, and that staff must print.
     """
 
-    SCHEMA = 3
+    SCHEMA = 4
 
     key: str
     tracking: str
@@ -87,9 +88,11 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     followed: bool = True
     tracking_url: str = ""
     voidable: bool = False
+    paper_forms: int = 0
 
     def summary(self) -> str:
-        return f"{self.carrier} {self.tracking}, {describe_cost(self.cost)}" if self.followed else "manual label"
+        forms = ", needs paper customs forms" if self.paper_forms else ""
+        return f"{self.carrier} {self.tracking}, {describe_cost(self.cost)}{forms}" if self.followed else "manual label"
 
 
 class LabelFailed(TimelineEvent, frozen=True, kw_only=True):

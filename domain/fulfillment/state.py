@@ -61,6 +61,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `is_numbered`: `tracking` is a real tracking number at `carrier`.
     - `label_error`: the carrier's code if it rejected the latest label request.
     - `voidable`, `voided`: the current label can be, or was, voided at the shipping provider.
+    - `paper_forms`: the number of customs forms to print with the last purchased label.
     - `voidable_labels`: every voidable label that was bought for the parcel, oldest first.
     - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
 
@@ -88,6 +89,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     details: ParcelDetailsSet | None = None
     label_error: str = ""
     voidable: bool = False
+    paper_forms: int = 0
     voided: bool = False
     voidable_labels: tuple[LabelPurchased, ...] = ()
     picks: int = 0
@@ -221,6 +223,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
                 is_numbered=followed,
                 tracking_url=event.tracking_url,
                 voidable=event.voidable,
+                paper_forms=event.paper_forms,
                 voidable_labels=fulfillment.voidable_labels + ((event,) if event.voidable else ()),
                 label_error="",
             )

@@ -1,4 +1,4 @@
-"""`orderwright parcels labels` and `parcels slips`: save shipping labels or packing slips as one printable file."""
+"""`orderwright parcels labels`, `forms` and `slips`: save labels, customs forms or packing slips as one file."""
 
 import sys
 from pathlib import Path
@@ -45,8 +45,18 @@ def labels(
     PDF labels keep the carrier's page sizes. PNG labels become a black-and-white PDF whose short side is 4 inches,
     unless the image specifies 150 dpi or more. Send ZPL labels to the printer as raw data. SVG labels become a
     self-contained HTML file with a new sheet for each parcel. Return labels use the same file types.
+
+    In a PDF file, a parcel's paper customs forms follow its label. Otherwise, print them with `parcels forms`.
     """
     return _save(cli, "labels", _build(cli, "labels", orders or [], parcel or [], warehouse), file)
+
+
+@command(app, "forms")
+def forms(
+    cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
+) -> int:
+    """Save the customs forms that must travel with the parcels on paper as one printable file."""
+    return _save(cli, "forms", _build(cli, "forms", orders or [], parcel or [], warehouse), file)
 
 
 @command(app, "slips")
@@ -86,7 +96,8 @@ def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse
     selection = Selection(orders=orders, parcels=parcels, pick_list=not (orders or parcels), warehouse=warehouse)
     with cli.runtime() as runtime:
         print_batches = api_backend(runtime).print_batches()
-        return (print_batches.labels if kind == "labels" else print_batches.slips)(selection, actor=current_actor())
+        build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
+        return build(selection, actor=current_actor())
 
 
 def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
@@ -103,9 +114,12 @@ def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
         )
         return REFUSED  # a script must not go on to print an older file
     write_document(cli, batch.content, batch.media_type, file, default_name=kind)
+    if batch.forms_left_out:
+        parcels = ", ".join(batch.forms_left_out)
+        cli.echo(f"the file lacks the paper customs forms of {parcels}; print them with `orderwright parcels forms`")
     if batch.has_more:
         cli.echo(
             "the pick list has more parcels than fit in one batch; to print the rest, either pass the remaining "
             "order IDs, or mark this batch as shipped and run the command again"
         )
-    return PARTIAL if batch.skipped or batch.has_more else OK
+    return PARTIAL if batch.skipped or batch.has_more or batch.forms_left_out else OK

@@ -50,7 +50,8 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     row = {**entry._asdict(), "due": due}
     if for_table:
         goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in entry.goods)
-        return {**row, "goods": goods, "to": _address(entry.to)}
+        service = entry.service + (", paper customs form" if entry.paper_forms else "")
+        return {**row, "goods": goods, "to": _address(entry.to), "service": service}
     items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
     to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
     return {**row, "goods": items, "to": to}

@@ -16,7 +16,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles
+from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, form_key
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
     MISSING_DATA,
@@ -114,9 +114,11 @@ class DecryptingGateway:
         if isinstance(response, CustomStepResult):
             reason = response.reason and redact_person(response.reason, person)
             return replace(response, reason=reason, data=self._encrypt_data(owner, str(response.data)))
-        if isinstance(response, LabelBought) and (document := response.document):
-            run_blocking(lambda: self._store_label(key, owner, person, document))
-            return replace(response, document=None)
+        if isinstance(response, LabelBought):
+            files = {form_key(key, number): form for number, form in enumerate(response.forms, 1)}
+            for name, document in ({key: response.document, **files} if response.document else files).items():
+                run_blocking(partial(self._store_label, name, owner, person, document))
+            return replace(response, document=None, forms=())
         return response
 
     def _decrypt_results(self, subject: StepSubject) -> StepSubject:
@@ -141,7 +143,7 @@ class DecryptingGateway:
             if person:
                 return self._without_personal_data(call.answer, call.key, encrypted.owner, person)
             if isinstance(call.answer, LabelBought):
-                return replace(call.answer, document=None)
+                return replace(call.answer, document=None, forms=())
             return Refused(code="rejected") if isinstance(call.answer, Refused) else call.answer
 
         return tuple(replace(call, answer=storable(call)) for call in calls)

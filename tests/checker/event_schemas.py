@@ -430,7 +430,10 @@ SHAPES_3: dict[str, dict[str, Any]] = {
     "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }
-SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
+SHAPES_4: dict[str, dict[str, Any]] = {
+    "LabelPurchased": {**SHAPES_3["LabelPurchased"], "paper_forms?": "count"},
+    "OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"},
+}
 SHAPES_5: dict[str, dict[str, Any]] = {
     "OrderPlaced": {
         **SHAPES_4["OrderPlaced"],

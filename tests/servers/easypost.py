@@ -51,7 +51,9 @@ class FakeEasyPost:
     or a function to call after the operation and before its response. With `auto_deliver`, new labels are delivered.
 
     A carrier in `rate_errors` is left out of a successful reply, with its message in `messages`. A carrier in
-    `refusals` quotes, but rejects the purchase with its error code. Only purchases need `has_funds`.
+    `refusals` quotes, but rejects the purchase with its error code. Only purchases need `has_funds`. Each
+    purchase gets the `forms`, which map a form type to whether it is filed electronically. `files` holds the content of
+    the label and of each form; a form without an entry cannot be downloaded.
     """
 
     def __init__(self) -> None:
@@ -63,6 +65,8 @@ class FakeEasyPost:
         self.rate_errors: dict[str, str] = {}
         self.refusals: dict[str, str] = {}
         self.has_funds = True
+        self.forms: dict[str, bool] = {}
+        self.files = {"label": PNG}
         self._lock = threading.Lock()
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (_Handler,), {"account": self}))
         self._server.socket.listen(128)
@@ -134,7 +138,7 @@ class FakeEasyPost:
         }
         return after.get(fault, response)
 
-    def _route(self, method: str, path: list[str], query: dict[str, list[str]], body: Json) -> tuple[int, Any]:  # noqa: PLR0911 - one case per route
+    def _route(self, method: str, path: list[str], query: dict[str, list[str]], body: Json) -> tuple[int, Any]:  # noqa: C901, PLR0911 - one case per route
         match method, *path:
             case "POST", "v2", "shipments":
                 return self._create(body["shipment"]) if body.get("shipment") else (422, RECORDED["error"])
@@ -154,7 +158,9 @@ class FakeEasyPost:
                 trackers = [item["tracker"] for item in listed if not codes or item["tracking_code"] in codes]
                 return 200, {"trackers": trackers[: int(query.get("page_size", ["20"])[0])], "has_more": False}
             case "GET", "files", name if name in self.shipments:
-                return 200, PNG
+                return 200, self.files["label"]
+            case "GET", "files", name, form if name in self.shipments and form in self.files:
+                return 200, self.files[form]
         return error(404, "NOT_FOUND")
 
     def _list(self, query: dict[str, str]) -> Json:
@@ -206,6 +212,10 @@ class FakeEasyPost:
             tracker={**recorded["tracker"], "tracking_code": tracking, "shipment_id": name},
             postage_label={**recorded["postage_label"], "created_at": _now(), "label_url": f"{self.url}/files/{name}"},
         )
+        shipment["forms"] = [
+            {"form_type": kind, "form_url": f"{self.url}/files/{name}/{kind}", "submitted_electronically": filed}
+            for kind, filed in self.forms.items()
+        ]
         if self.auto_deliver:
             self.scan(shipment, "delivered")
         return 200, shipment

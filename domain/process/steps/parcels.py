@@ -62,6 +62,7 @@ def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, conte
                 followed=response.followed,
                 tracking_url=response.tracking_url,
                 voidable=response.voidable,
+                paper_forms=response.paper_forms,
             )
             return StepResult(changes=on_fulfillment(view, key.part, bought))
         case outside.Refused(code=code):

@@ -161,7 +161,7 @@ def _confirm(
 
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:
-    """Serve the `labels` or `slips` of the selected parcels, or else of the pick list page."""
+    """Serve the `labels`, customs `forms` or `slips` of the selected parcels, or else of the pick list page."""
     if parcels := context.request.args.getlist("parcel"):
         return _print(kind, context, Selection(parcels=parcels))
     return _print(kind, context, Selection(pick_list=True, warehouse=context.query_param("warehouse"), limit=PAGE_SIZE))
@@ -175,7 +175,7 @@ def print_parcel(kind: str, context: RequestContext, number: int, order_id: str)
 def _print(kind: str, context: RequestContext, selection: Selection) -> ViewResult:
     """Serve the file. If parcels would be missing from it, list them and offer to print the others."""
     print_batches = context.services.print_batches
-    build = print_batches.labels if kind == "labels" else print_batches.slips
+    build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
     result = build(selection, actor=context.user.actor, all_or_nothing=True)
     if result.content:
         return file_response(kind, result.content, result.media_type)
@@ -239,6 +239,7 @@ ROUTES = (
     Route("/slip/<int:number>/<key:order_id>", "slip", Role.OPERATE, partial(print_parcel, "slips")),
     Route("/labels", "labels", Role.OPERATE, partial(print_batch, "labels")),
     Route("/label/<int:number>/<key:order_id>", "label", Role.OPERATE, partial(print_parcel, "labels")),
+    Route("/customs-forms", "forms", Role.OPERATE, partial(print_batch, "forms")),
     Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", Role.LOOK, show_parcel),
     *action_routes("/label-details/<int:number>/<key:order_id>", "label_details", label_details, report_form),
     *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, shipped_form),

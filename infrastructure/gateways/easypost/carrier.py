@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
+from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.easypost.client import Client, Rejected
 from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker, units_in
 from orderwright.infrastructure.gateways.easypost.objects import RateList, Shipment, TrackerList
@@ -23,6 +24,7 @@ from orderwright.infrastructure.gateways.easypost.tracking import parcel_status
 
 REFUND_RETRY_PERIOD = timedelta(minutes=15)
 """EasyPost may wrongly reject the refund of a new label, so the request is repeated until the label is this old."""
+FORM_RETRY_PERIOD = timedelta(seconds=30)
 
 
 @contextmanager
@@ -195,7 +197,18 @@ class EasyPostCarrier:
             tracking_url=(shipment.tracker.public_url if shipment.tracker else None) or "",
             document=self.client.download(label.label_url) if with_file else None,
             voidable=True,
+            paper_forms=len(shipment.paper_forms),
+            forms=tuple(self._download_forms(shipment, label.created_at)) if with_file else (),
         )
+
+    def _download_forms(self, shipment: Shipment, bought_at: datetime) -> Iterator[LabelDocument]:
+        """Yield the available files. Staff can print a form at EasyPost, so a lasting failure does not stop the label."""
+        for url in filter(None, (form.form_url for form in shipment.paper_forms)):
+            try:
+                yield self.client.download(url)
+            except OutcomeUnknown:
+                if datetime.now(UTC) < bought_at + FORM_RETRY_PERIOD:
+                    raise
 
     def _by_tracking(self, tracking: str) -> Shipment | None:
         shipment_id = self.shipments.by_tracking(tracking) or self._link_by_tracking(tracking)

@@ -11,6 +11,8 @@ from orderwright.infrastructure.gateways.responses import Currency, TrackingUrl
 
 ObjectId = Annotated[str, Field(pattern=r"^[A-Za-z0-9_]{1,100}$")]
 Name = Annotated[str, Field(pattern=r"^[^\x00-\x1f]{1,200}$")]
+_OPTIONAL_FORMS = frozenset({"label_qr_code", "rma_qr_code", "return_packing_slip"})
+"""Forms that exist only on request, and that no border needs."""
 
 
 class ApiObject(BaseModel):
@@ -50,6 +52,14 @@ class PostageLabel(ApiObject):
     label_url: Annotated[str, Field(pattern=r"^[!-~]+$")]
 
 
+class Form(ApiObject):
+    """A document such as a commercial invoice."""
+
+    form_type: str | None = None
+    form_url: str | None = None
+    submitted_electronically: bool | None = None
+
+
 class TrackingDetail(ApiObject):
     status: str | None = None
     datetime: AwareDatetime | None = None
@@ -86,6 +96,13 @@ class Shipment(ApiObject):
     tracking_code: Name | None = None
     tracker: Tracker | None = None
     refund_status: str | None = None
+    forms: list[Form] | None = None
+
+    @property
+    def paper_forms(self) -> list[Form]:
+        """The forms that must travel with the parcel. A form of an unknown type counts as one."""
+        forms = [form for form in self.forms or () if form.form_type not in _OPTIONAL_FORMS]
+        return [form for form in forms if not form.submitted_electronically]
 
     @property
     def is_voided(self) -> bool:

@@ -20,7 +20,7 @@ GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
     "parcels": {
-        *("list", "shipped", "short", "ready", "collected", "labels", "slips", "set-details"),
+        *("list", "shipped", "short", "ready", "collected", "labels", "forms", "slips", "set-details"),
         *("reship", "refund", "close"),
     },
     "webhooks": {

@@ -2,12 +2,14 @@
 
 import pytest
 from msgspec.structs import replace
+from typer.testing import CliRunner
 
-from orderwright.application.conformance import CheckRunner, run_checks
+from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
 from orderwright.application.conformance.carrier import allowed_rates_check
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.domain.values import Money
+from orderwright.entrypoints.cli.registry import app
 from tests.infrastructure.gateways.easypost.test_carrier import CUPS, REQUEST, send
 from tests.servers.easypost import ago, error
 
@@ -146,3 +148,14 @@ def test_the_conformance_check_names_allowed_entries_that_match_no_rate(account,
     [result] = run_checks([allowed_rates_check(router.unmatched_rates)], runner)
     assert "no rate for UPS:Ground; offered: UPSDAP:Ground, USPS:" in result.came
     assert not account.bought()
+
+
+@pytest.mark.parametrize(("allowed", "warns"), [("usps,UPS:Ground", True), ("usps", False)])
+def test_services_check_warns_about_unmatched_entries_without_failing(account, monkeypatch, allowed, warns):
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.setitem(CHECKS, "carrier", ())  # the other checks have their own tests
+    settings = {**account.settings("MAIN"), "warehouse_service": "manual", "easypost_standard_rates": allowed}
+    environment = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}
+    result = CliRunner().invoke(app, ["services", "check", "carrier"], env={**environment, "COLUMNS": "250"})
+    assert (result.exit_code, "no rate for UPS:Ground" in result.output) == (0, warns), result.output
+    assert "Each allowed carrier or service matches a rate" in result.output
