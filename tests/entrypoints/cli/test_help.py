@@ -17,6 +17,8 @@ from orderwright.entrypoints.cli import dlq_inspection
 from orderwright.entrypoints.cli.registry import app
 
 GROUPS = {
+    "steps": {"list", "complete", "skip", "retry"},
+    "rules": {"preview"},
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
     "parcels": {
