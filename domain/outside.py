@@ -338,7 +338,9 @@ class PickParcel(Struct, frozen=True, kw_only=True):
     """Request that a warehouse pick, pack and ship a parcel with its purchased label.
 
     `service` is the shipping method and `due` is the shipping deadline. A store pickup has no label, so its `tracking`
-    is only a reference.
+    is only a reference. The same applies with `buy_label`, which asks the warehouse to buy the label.
+
+    In all requests to a warehouse, `service_name` is the ID of the warehouse if it names its own service.
     """
 
     key: str
@@ -349,6 +351,8 @@ class PickParcel(Struct, frozen=True, kw_only=True):
     service: str
     tracking: str
     due: datetime
+    buy_label: bool = False
+    service_name: str = ""
 
 
 class PickAccepted(Struct, frozen=True, kw_only=True):
@@ -367,6 +371,7 @@ class FollowPick(Struct, frozen=True, kw_only=True):
     """Request for the status of a pick."""
 
     reference: str
+    service_name: str = ""
 
 
 class PickStatus(Struct, frozen=True, kw_only=True):
@@ -387,6 +392,7 @@ class StandDownPick(Struct, frozen=True, kw_only=True):
 
     key: str
     reference: str
+    service_name: str = ""
 
 
 class PickStoodDown(Struct, frozen=True, kw_only=True):
@@ -468,6 +474,8 @@ class ParcelToCheck(Struct, frozen=True, kw_only=True):
     number: int
     tracking: str = ""
     pick: str = ""
+    service_name: str | None = None
+    """As in `PickParcel`. None if the parcel's warehouse is unknown."""
 
 
 class FindLostCalls(Struct, frozen=True, kw_only=True):
@@ -483,7 +491,7 @@ class FindLostCalls(Struct, frozen=True, kw_only=True):
     - `refund_ordinals`: those of the approved refunds that are not sent, followed by the next free ordinal.
     - `next_parcel`: the number of the next new parcel, or 0 if all goods have shipped or are cancelled.
     - `next_return`: the number of the next return, or 0 if no parcel has shipped.
-    - `sender`: who dispatches new parcels.
+    - `sender`: who dispatches new parcels. Of several, the one that needs the most lookups at the carrier.
     - `lost_period`: when the lost calls can have been made. None if `orderwright recover` has listed that period.
     - `listed`: what that command found for this order. `payments_listed` means that it includes all payment operations.
     - `controls`: by service, the key of a call that is known to be executed. If a lookup cannot find that key, the
@@ -510,6 +518,7 @@ class FindLostCalls(Struct, frozen=True, kw_only=True):
     listed: tuple[ListedCall, ...]
     payments_listed: bool
     controls: dict[str, str]
+    staff_buy_labels: bool = False
 
 
 class LostCall(Struct, frozen=True, kw_only=True):
@@ -533,7 +542,8 @@ class LostCalls(Struct, frozen=True, kw_only=True):
       They are empty for a parcel that left with its own label.
     - `states`: the state of each payment by reference, if the request asked for it.
     - `unverifiable`: the services that may have executed calls that they can no longer report.
-    - `manual_labels`: staff buy the labels, so no carrier was asked.
+    - `manual_labels`: staff buy the labels, at least at one warehouse, so the carrier shows no evidence.
+    - `picked_by`: by parcel number, the `service_name` of each warehouse service that knows a lost pick request.
     """
 
     restored_at: datetime
@@ -542,6 +552,7 @@ class LostCalls(Struct, frozen=True, kw_only=True):
     states: dict[str, PaymentState] = {}
     unverifiable: tuple[str, ...] = ()
     manual_labels: bool = False
+    picked_by: dict[int, tuple[str, ...]] = {}
 
 
 PaymentRequest = AuthorizePayment | CapturePayment | VoidPayment | RefundPayment

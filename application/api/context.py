@@ -1,6 +1,6 @@
 """The context passed to every API operation: the caller's identity and permissions, and the backend services."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -30,6 +30,8 @@ class Backend:
     tracking_url: TrackingUrl
     warehouses: Sequence[str]
     """The IDs of the warehouses that can ship. Empty if this process does not know them."""
+    untracked_skus: Mapping[str, Collection[str]]
+    """The SKUs of each warehouse whose stock is not tracked."""
     open_feed: Callable[[], EventFeed]
     keys: Callable[[], KeyStore]
     pseudonyms: Callable[[str], Sequence[str]]

@@ -193,6 +193,8 @@ class Stock:
     available: int
     """The unallocated units of all configured warehouses minus all their backorders, but never below 0."""
     warehouses: tuple[StockLevel, ...]
+    untracked_warehouses: tuple[str, ...] = ()
+    """The warehouses that supply the SKU from stock that is not tracked. `available` does not include them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -23,11 +23,13 @@ _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
 def get_stock(context: Context, *, sku: Id) -> Stock:
     """Get the stock of a SKU. An unknown SKU has no units available."""
     levels = _levels(StockQuery(models=context.backend.models).levels(sku=stored_id(sku, "sku")))
-    configured = context.backend.warehouses
+    configured, untracked = context.backend.warehouses, context.backend.untracked_skus
     counted = [level for level in levels if not configured or level.warehouse in configured]
+    counted = [level for level in counted if level.warehouse not in untracked]
     # One warehouse can fill another's backorders, so the sum of the levels' `available` could promise units twice.
     available = sum(level.on_hand - level.allocated - level.backordered for level in counted)
-    return Stock(sku=sku, available=max(0, available), warehouses=levels)
+    suppliers = tuple(warehouse for warehouse, skus in untracked.items() if sku in skus)
+    return Stock(sku=sku, available=max(0, available), warehouses=levels, untracked_warehouses=suppliers)
 
 
 def list_stock(

@@ -182,6 +182,13 @@ class CommandHandler:
         notice = "the reason of the first request is kept" if isinstance(command, AdjustStock) else ""
         if not (missing := self._not_booked(parts, key)):
             return CommandResult(status=Status.DUPLICATE, notice=notice)
+        for part, _ in missing.values():
+            if part.quantity > 0 and self.policy.setup_of(part.warehouse).untracked:
+                raise CommandRefused(
+                    f"the stock of {part.warehouse} is not tracked; add the SKU to its `skus` in the `warehouses` "
+                    "setting instead",
+                    field="warehouse",
+                )
         delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
         try:
             booking = self._change_stock(missing, delay, expect, dry_run=dry_run)

@@ -55,7 +55,8 @@ class CheckRunner:
         sku: A SKU that the warehouse has in stock.
         one_capture: Whether the settings allow only one capture per authorization.
         hands_over: Whether the settings make the pipeline hand parcels over to the carrier.
-        warehouse: The sender of labels.
+        warehouse: The sender of labels, and the warehouse of picks.
+        buys_labels: Whether that warehouse buys its labels.
         ship_to: The address of the test customer.
         timeout_s: The maximum time to wait for a final response.
     """
@@ -73,6 +74,7 @@ class CheckRunner:
     ship_to: Address = TEST_ADDRESS
     timeout_s: float = 30.0
     sleep: Callable[[float], object] = field(default=time.sleep)
+    buys_labels: bool = False
 
     def new_order_id(self) -> str:
         """Return a new, unique order ID."""

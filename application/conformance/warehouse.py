@@ -27,12 +27,13 @@ def _pick_request(runner: CheckRunner) -> PickParcel:
     return PickParcel(
         key=f"{order}+1:pick:1",
         fulfillment_id=f"{order}+1",
-        warehouse="MAIN",
+        warehouse=runner.warehouse,
         person=runner.person(),
         units=(Units(line=1, sku=runner.sku, quantity=1),),
         service="standard",
         tracking=f"label-of-{order}",
         due=datetime.now(UTC).replace(microsecond=0) + timedelta(days=2),
+        buy_label=runner.buys_labels,
     )
 
 

@@ -41,7 +41,9 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         yield _gateway(health, gateway_url)
     for service in health.check_services():
         why = service.error or " ".join(filter(None, (_strip_credentials(service.choice), service.remark)))
-        remedy = f"start the service or correct the {service.name}_service setting; orders resume automatically"
+        warehouse = service.name.partition(":")[2]
+        setting = f"the entry of {warehouse} in the warehouses" if warehouse else f"the {service.name}_service"
+        remedy = f"start the service or correct {setting} setting; orders resume automatically"
         fix = remedy if service.error else ""
         yield Finding(check=f"{service.name} service", state="fail" if service.error else "ok", why=why, fix=fix)
         if service.warning:

@@ -24,6 +24,15 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from orderwright.application.files.secret_files import FileText
 from orderwright.application.files.text_files import UnreadableTextError, read_text
 from orderwright.application.settings.shipping_label_settings import Centimeters, Grams, ProductSettings, SenderSettings
+from orderwright.application.settings.warehouse_settings import (
+    FACTORY,
+    URL,
+    Country,
+    Identifier,
+    WarehouseService,
+    WarehouseSettings,
+    token_setting,
+)
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail
@@ -54,11 +63,7 @@ LivenessSeconds = Annotated[float, Field(ge=0.05, le=10_000_000)]
 Count = Annotated[int, Field(ge=1, le=100_000)]
 Fraction = Annotated[float, Field(gt=0, le=1)]
 Attempts = Annotated[int, Field(ge=1, le=100)]
-Country = Annotated[str, Field(pattern=r"^[A-Z]{2}$")]
-_URL = r"https?(\+insecure)?://\S+"
 _MAIL = r"smtps?(\+insecure)?://\S+"
-_FACTORY = r"[A-Za-z_][\w.]*:[A-Za-z_]\w*"
-Identifier = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.]{0,31}$")]
 _EXPECTED_FORMATS = {
     "countries": "a two-letter uppercase country code, such as DE",
     "risk_countries": "a two-letter uppercase country code, such as DE",
@@ -68,6 +73,7 @@ _EXPECTED_FORMATS = {
     "payment_service": "stripe, an http(s):// URL or package.module:factory",
     "carrier_service": "easypost, manual, an http(s):// URL or package.module:factory",
     "warehouse_service": "manual, an http(s):// URL or package.module:factory",
+    "service": "manual, an http(s):// URL or package.module:factory",
     "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
     "easypost_label_size": "a size in inches, such as 4x6",
@@ -113,13 +119,13 @@ def _validate_metrics_address(address: object) -> str:
     return str(address)
 
 
-class WarehouseSettings(BaseModel):
-    """A warehouse and the destination countries for which it is preferred."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
-
-    id: Identifier
-    countries: tuple[Country, ...] = ()
+def _validate_warehouse_ids(warehouses: tuple[WarehouseSettings, ...]) -> tuple[WarehouseSettings, ...]:
+    """Refuse a repeated ID if the entries could disagree. Earlier releases accepted a repeated plain entry."""
+    ids = [token_setting(warehouse.id) for warehouse in warehouses]
+    for warehouse in warehouses:
+        if (warehouse.service or not warehouse.track_stock) and ids.count(token_setting(warehouse.id)) > 1:
+            raise ValueError(f"warehouse {warehouse.id} is listed twice, or has a nearly identical ID; keep one")
+    return warehouses
 
 
 class RetrySettings(BaseModel):
@@ -172,7 +178,7 @@ class Settings(BaseModel):
     )
     replica_lag_s: Seconds = Field(10.0, description="maximum replication lag at which a replica is still used")
     replica_wait_s: Seconds = Field(5.0, description="how long to wait for a replica to reach the --at-least position")
-    projections: tuple[Annotated[str, Field(pattern=f"^{_FACTORY}$")], ...] = Field(
+    projections: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
         (), description="custom projections, each as module:Class"
     )
     broker_url: SecretStr = Field(
@@ -218,7 +224,7 @@ class Settings(BaseModel):
     gateway_url: str | None = Field(
         None, description="default base URL of external services; see `orderwright simulator`"
     )
-    payment_service: Annotated[str, Field(pattern=rf"^(stripe|{_URL}|{_FACTORY})?$")] = Field(
+    payment_service: Annotated[str, Field(pattern=rf"^(stripe|{URL}|{FACTORY})?$")] = Field(
         "", description="payment provider: stripe, https://... or package.module:factory; defaults to gateway_url"
     )
     stripe_secret_key: SecretStr | None = Field(None, description="Stripe API key (sk_... or rk_...)")
@@ -227,7 +233,7 @@ class Settings(BaseModel):
         description="Stripe webhook signing secrets (whsec_...), separated by spaces",
     )
     stripe_url: str = Field("https://api.stripe.com", description="base URL of the Stripe API")
-    carrier_service: Annotated[str, Field(pattern=rf"^(easypost|manual|{_URL}|{_FACTORY})?$")] = Field(
+    carrier_service: Annotated[str, Field(pattern=rf"^(easypost|manual|{URL}|{FACTORY})?$")] = Field(
         "",
         description="label provider: easypost, manual, https://... or package.module:factory; defaults to gateway_url",
     )
@@ -268,7 +274,7 @@ class Settings(BaseModel):
         None, description="default length, width and height of a parcel"
     )
     label_retention_days: Annotated[int, Field(ge=1, le=3650)] = Field(90, description="how long label files are kept")
-    mail_service: Annotated[str, Field(pattern=rf"^(none|{_MAIL}|{_URL}|{_FACTORY})?$")] = Field(
+    mail_service: Annotated[str, Field(pattern=rf"^(none|{_MAIL}|{URL}|{FACTORY})?$")] = Field(
         "",
         description="email provider: smtps://user@host, none, https://... or package.module:factory; defaults to "
         "gateway_url",
@@ -297,7 +303,7 @@ class Settings(BaseModel):
         {},
         description="tracking URL templates by carrier, separated by spaces, e.g. acme=https://acme.example/{tracking}",
     )
-    risk_service: Annotated[str, Field(pattern=rf"^(none|rules|{_URL}|{_FACTORY})?$")] = Field(
+    risk_service: Annotated[str, Field(pattern=rf"^(none|rules|{URL}|{FACTORY})?$")] = Field(
         "",
         description="fraud check: none, rules (the risk_* settings), https://... or package.module:factory; "
         "defaults to gateway_url",
@@ -319,10 +325,10 @@ class Settings(BaseModel):
         "", description="private addresses or networks that outgoing webhooks may be sent to, separated by spaces"
     )
     webhook_attempts: int = Field(155, ge=1, description="failed attempts before an outgoing webhook is dead-lettered")
-    warehouse_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
+    warehouse_service: WarehouseService = Field(
         "",
         description="warehouse integration: manual (`orderwright parcels`), https://... or package.module:factory;"
-        " if unset, parcels are handed directly to the carrier",
+        " if unset, parcels are handed directly to the carrier; a warehouse can name its own `service`",
     )
     data_dir: Path = Field(
         Path(".orderwright"), description="directory for the embedded database and other local state"
@@ -460,16 +466,19 @@ class Settings(BaseModel):
     web_proxy: Annotated[str, Field(pattern=r"^[0-9a-fA-F.:/]+$")] = Field(
         "127.0.0.1", description="proxy address or network that is trusted to set web_user_header"
     )
-    warehouses: tuple[WarehouseSettings, ...] = Field(
-        (WarehouseSettings(id="MAIN"),), min_length=1, description="warehouses to ship from, in order of preference"
+    warehouses: Annotated[tuple[WarehouseSettings, ...], AfterValidator(_validate_warehouse_ids)] = Field(
+        (WarehouseSettings(id="MAIN"),),
+        min_length=1,
+        description="warehouses to ship from, in order of preference, each with id and optionally countries, service, "
+        "service_token, buys_labels, track_stock and skus",
     )
-    hold_rule: Annotated[str, Field(pattern=f"^({_FACTORY})?$")] = Field(
+    hold_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
         "", description="function that can put an order on hold, as module:function"
     )
-    warehouse_rule: Annotated[str, Field(pattern=f"^({_FACTORY})?$")] = Field(
+    warehouse_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
         "", description="function that ranks the warehouses for an order, as module:function"
     )
-    custom_steps: tuple[Annotated[str, Field(pattern=f"^{_FACTORY}$")], ...] = Field(
+    custom_steps: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
         (), description="your own steps, each a CustomStep as module:name"
     )
     time_zone: Annotated[str, AfterValidator(_validate_time_zone)] = Field(
@@ -480,6 +489,20 @@ class Settings(BaseModel):
     def zone(self) -> tzinfo:
         """The time zone named by `time_zone`. UTC needs no time zone database."""
         return UTC if self.time_zone == "UTC" else ZoneInfo(self.time_zone)
+
+    @property
+    def warehouse_services(self) -> set[str]:
+        """The values of `warehouse_service` that apply to at least one warehouse."""
+        return {warehouse.service or self.warehouse_service for warehouse in self.warehouses}
+
+    def of_warehouse(self, warehouse_id: str) -> "Settings":
+        """Return a copy in which the warehouse's own service and token are the defaults. Raises `Misconfigured`."""
+        for warehouse in self.warehouses:
+            if warehouse.id == warehouse_id:
+                own = {"warehouse_service": warehouse.service, "service_token": warehouse.service_token}
+                return self.model_copy(update={"warehouses": (warehouse,), **(own if warehouse.service else {})})
+        known = ", ".join(warehouse.id for warehouse in self.warehouses)
+        raise Misconfigured(f"{warehouse_id[:40]!a} is not in the `warehouses` setting; use one of {known}")
 
 
 TYPO_SIMILARITY = 0.85
@@ -520,6 +543,7 @@ def load(
         _parse_collections(layer, origin)
         values |= layer | secrets
         origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
+    _add_warehouse_tokens(values, environment)
     try:
         settings = Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()})
     except ValidationError as error:
@@ -534,7 +558,7 @@ def load(
 
 def _parse_collections(layer: dict[str, Any], origin: str) -> None:
     """Replace the text form of lists and mappings in place."""
-    if isinstance(warehouses := layer.get("warehouses"), str):
+    if isinstance(warehouses := layer.get("warehouses"), str) and not warehouses.lstrip().startswith("["):
         layer["warehouses"] = _parse_warehouses(origin, warehouses)
     for name in _LISTS:
         if isinstance(items := layer.get(name), str):
@@ -547,7 +571,7 @@ def _parse_collections(layer: dict[str, Any], origin: str) -> None:
 
 
 def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
-    for name in ("ship_from", "products", "parcel_size_cm"):
+    for name in ("ship_from", "products", "parcel_size_cm", "warehouses"):
         if isinstance(text := layer.get(name), str):
             try:
                 layer[name] = json.loads(text)
@@ -624,7 +648,9 @@ def misspelled_variables(environment: Mapping[str, str] | None = None) -> dict[s
     fields = _accepted_names()
     names = [name.removeprefix(PREFIX).lower() for name in environment or os.environ if name.startswith(PREFIX)]
     suggestions = {
-        field: get_close_matches(field, fields, n=1, cutoff=TYPO_SIMILARITY) for field in names if field not in fields
+        field: get_close_matches(field, fields, n=1, cutoff=TYPO_SIMILARITY)
+        for field in names
+        if field not in fields and not re.fullmatch(r"warehouse_\w+_service_token(_file)?", field)
     }
     return {
         f"{PREFIX}{field.upper()}": f"{PREFIX}{matches[0].upper()}" for field, matches in suggestions.items() if matches
@@ -647,6 +673,23 @@ def _from_secret_files(layer: dict[str, Any], origin: str) -> dict[str, FileText
                 raise Misconfigured(f"{origin}: {field} and {name} are both set; remove one")
             secrets[field] = FileText.read(Path(str(path)))
     return secrets
+
+
+def _add_warehouse_tokens(values: dict[str, Any], environment: Mapping[str, str]) -> None:
+    """Give each warehouse the token from its environment variable or secret file, as for top-level secrets."""
+    if not isinstance(entries := values.get("warehouses"), list | tuple):
+        return
+    values["warehouses"] = entries = [dict(entry) if isinstance(entry, dict) else entry for entry in entries]
+    for entry in entries:
+        if not isinstance(entry, dict):
+            continue
+        variable = PREFIX + token_setting(str(entry.get("id"))).upper()
+        names = {"service_token": variable, "service_token_file": f"{variable}_FILE"}
+        from_file = {key: entry.pop(key) for key in names if key in entry}
+        from_environment = {key: environment[name] for key, name in names.items() if environment.get(name)}
+        layer = from_environment or from_file
+        secrets = _from_secret_files(layer, f"warehouse {entry.get('id')}")
+        entry |= {key: _wrap_secret(token) for key, token in (layer | secrets).items()}
 
 
 def _wrap_secret(value: object) -> object:

@@ -54,7 +54,7 @@ class PrintBatchBuilder:
         selected, skipped, has_more = self._select(selection)
         file, included, left_out, content = LabelFile(), [], [], b""
         for parcel in selected:
-            if selection.pick_list and parcel.view.fulfillments[parcel.number].is_pickup():
+            if selection.pick_list and not parcel.view.fulfillments[parcel.number].needs_label():
                 continue  # needs no label, so the batch is complete without it
             try:
                 self._add_label(file, parcel)

@@ -56,6 +56,7 @@ class LabelDocuments:
             (parcel.stood_down, "it was cancelled"),
             (view.order.cancelling and not parcel.handed_over, "the order is being cancelled"),
             (parcel.is_pickup(), "it is a store pickup"),
+            (parcel.buys_label(), "its warehouse buys the label"),
             (not parcel.tracking, "none was bought yet"),
             (not parcel.followed, "its label is bought outside Orderwright"),
             (parcel.voided, "the label was voided at the shipping provider"),

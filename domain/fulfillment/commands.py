@@ -27,6 +27,9 @@ class Create(Struct, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
     sender: Sender = "carrier"
+    own_service: bool = False
+    buys_label: bool = False
+    untracked: bool = False
 
 
 class StartLabel(Struct, frozen=True, kw_only=True):
@@ -75,10 +78,11 @@ class RecordLabelRefused(Struct, frozen=True, kw_only=True):
 
 
 class StartPick(Struct, frozen=True, kw_only=True):
-    """Record that the warehouse is about to be asked to ship the parcel by `due`."""
+    """Record that the warehouse is about to be asked to ship the parcel by `due`. For `address`, see `StartLabel`."""
 
     due: datetime
     at: datetime
+    address: int = 0
 
 
 class RecordPick(Struct, frozen=True, kw_only=True):

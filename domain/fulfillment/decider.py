@@ -120,14 +120,7 @@ def _create(command: Create, fulfillment: Fulfillment) -> Sequence[FulfillmentEv
         return []
     if not command.units:
         raise CommandRefused("a parcel needs at least one unit", field="units")
-    created = FulfillmentCreated(
-        fulfillment_id=command.fulfillment_id,
-        order_id=command.order_id,
-        warehouse=command.warehouse,
-        units=command.units,
-        at=command.at,
-        sender=command.sender,
-    )
+    created = FulfillmentCreated(**asdict(command))
     if command.warehouse:
         return [created]
     return [
@@ -184,6 +177,8 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
         return []
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
+    if fulfillment.buys_label():
+        raise CommandRefused("the parcel's warehouse buys the label, so Orderwright would not use these details")
     if fulfillment.open == "label":
         raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
     if fulfillment.tracking and not fulfillment.voided:

@@ -13,6 +13,7 @@ from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
 from orderwright.domain.values import Money, Units
 
 COLLECTED = "collected"
+UNTRACKED = "untracked"
 
 Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
@@ -36,9 +37,12 @@ class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     - `person`: the shop's staff pick and ship it.
     - `customer`: the shop's staff prepare it, and the customer collects it.
     - `service_pickup`: a warehouse service prepares it, and the customer collects it.
+
+    With `own_service`, the warehouse named its own service instead of using `warehouse_service`. With `buys_label`,
+    the warehouse buys the label. With `untracked`, no stock is allocated or deducted for the parcel.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     fulfillment_id: str
     order_id: str
@@ -46,6 +50,9 @@ class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     units: tuple[Units, ...]
     at: datetime
     sender: Sender = "carrier"
+    own_service: bool = False
+    buys_label: bool = False
+    untracked: bool = False
 
     def summary(self) -> str:
         return f"{format_units(self.units)} {format_origin(self.warehouse)}"
@@ -137,13 +144,19 @@ class ParcelDetailsSet(TimelineEvent, frozen=True, kw_only=True, omit_defaults=T
         return ", ".join(filter(None, [*parts, self.service, self.export_exemption]))
 
 
-class PickStarted(TimelineEvent, frozen=True, kw_only=True):
-    """A warehouse service or the shop's staff are about to be asked to pick the parcel and ship it by `due`."""
+class PickStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A warehouse service or the shop's staff are about to be asked to pick the parcel and ship it by `due`.
+
+    If the warehouse buys the label, `address` identifies the shipping address, as in `LabelStarted`.
+    """
+
+    SCHEMA = 2
 
     key: str
     ordinal: int
     due: datetime
     at: datetime
+    address: int = 0
 
     def summary(self) -> str:
         return f"pick requested, ship by {format_time(self.due)}"
@@ -351,7 +364,8 @@ class HandOverRefused(TimelineEvent, frozen=True, kw_only=True):
 class HandedOver(TimelineEvent, frozen=True, kw_only=True):
     """The parcel left the warehouse, so it can no longer be cancelled.
 
-    `scan_id` is the carrier's receipt. It is empty for digital goods and "collected" for a store pickup.
+    `scan_id` is the carrier's receipt. It is empty for digital goods and "collected" for a store pickup. It is
+    "untracked" if the warehouse bought the label and reported no tracking number.
     """
 
     key: str
@@ -361,6 +375,8 @@ class HandedOver(TimelineEvent, frozen=True, kw_only=True):
     def summary(self) -> str:
         if self.scan_id == COLLECTED:
             return "collected by the customer"
+        if self.scan_id == UNTRACKED:
+            return "shipped without a tracking number"
         return f"accepted by the carrier, scan {self.scan_id}" if self.scan_id else "fulfilled digitally"
 
 

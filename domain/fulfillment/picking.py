@@ -22,6 +22,7 @@ from orderwright.domain.fulfillment.commands import (
 )
 from orderwright.domain.fulfillment.events import (
     COLLECTED,
+    UNTRACKED,
     Delivered,
     FulfillmentEvent,
     HandedOver,
@@ -71,7 +72,8 @@ def _start_pick(command: StartPick, fulfillment: Fulfillment) -> Sequence[Fulfil
         raise CommandRefused("the parcel was cancelled, so it can no longer be processed")
     ordinal = fulfillment.picks + 1
     key = f"{_fulfillment_id(fulfillment)}:pick:{ordinal}"
-    return [PickStarted(key=key, ordinal=ordinal, due=command.due, at=command.at)]
+    address = command.address if fulfillment.buys_label() else 0
+    return [PickStarted(key=key, ordinal=ordinal, due=command.due, at=command.at, address=address)]
 
 
 def _record_pick(command: RecordPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
@@ -130,6 +132,8 @@ def _hand_over(command: ReportShipped, tracking: str, fulfillment: Fulfillment) 
     key = f"{_fulfillment_id(fulfillment)}:shipped"
     if not tracking and fulfillment.is_pickup():
         return [HandedOver(key=key, scan_id=COLLECTED, at=command.at), Delivered(at=command.at)]
+    if not tracking and fulfillment.buys_label():
+        return [HandedOver(key=key, scan_id=UNTRACKED, at=command.at)]
     if not tracking:
         raise CommandRefused(
             "Orderwright has no label for this parcel, so you must enter the tracking number", field="tracking"

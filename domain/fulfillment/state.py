@@ -128,6 +128,22 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         """Return whether the customer collects the parcel at the store."""
         return self.created is not None and self.created.sender in {"customer", "service_pickup"}
 
+    def buys_label(self) -> bool:
+        """Return whether the warehouse buys the parcel's label."""
+        return self.created is not None and self.created.buys_label
+
+    def needs_label(self) -> bool:
+        """Return whether Orderwright gets the parcel's label."""
+        return not (self.is_pickup() or self.buys_label())
+
+    def is_untracked(self) -> bool:
+        """Return whether the parcel's units come from stock that Orderwright does not count."""
+        return self.created is not None and self.created.untracked
+
+    def service_name(self) -> str:
+        """Return the ID of the warehouse if it named its own service, or an empty string for the default service."""
+        return self.created.warehouse if self.created and self.created.own_service else ""
+
     def open_ordinal(self) -> int:
         """Return the sequence number of the pending call among the calls of its kind, or 0 if none is pending."""
         match self.open:
@@ -236,7 +252,10 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case HandOverRefused() | PickRefused() | CallNotDone():
             return replace(fulfillment, open=None)
         case PickStarted(key=key, ordinal=ordinal, due=due, at=at):
-            return replace(fulfillment, open="pick", open_key=key, open_since=at, picks=ordinal, due=due)
+            address = event.address if fulfillment.buys_label() else fulfillment.address
+            return replace(
+                fulfillment, open="pick", open_key=key, open_since=at, picks=ordinal, due=due, address=address
+            )
         case PickAccepted(reference=reference, at=at):
             return replace(fulfillment, open=None, picking=True, picking_since=at, pick=reference)
         case ReadyForPickup(due=due):

@@ -107,11 +107,12 @@ class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
 
 
 class ReduceAssignment(Struct, frozen=True, kw_only=True):
-    """Remove units from a parcel, so that a worker allocates stock for them again."""
+    """Remove units from a parcel, so that a worker allocates stock for them again. See `AssignmentReduced`."""
 
     fulfillment_id: str
     units: tuple[Units, ...]
     at: datetime
+    excludes: Literal["", "warehouse", "skus"] = ""
 
 
 class ExtendAssignment(Struct, frozen=True, kw_only=True):

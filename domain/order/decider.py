@@ -78,7 +78,15 @@ def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa
             return _change_address(command, order)
         case ReduceAssignment(fulfillment_id=fulfillment_id, units=units, at=at):
             complete = order.placed.policy is ShippingPolicy.COMPLETE
-            return [AssignmentReduced(fulfillment_id=fulfillment_id, units=units, at=at, delays_parcels=complete)]
+            return [
+                AssignmentReduced(
+                    fulfillment_id=fulfillment_id,
+                    units=units,
+                    at=at,
+                    delays_parcels=complete,
+                    excludes=command.excludes,
+                )
+            ]
         case ExtendAssignment():
             return cancellation.extend_assignment(command, order)
         case CloseOrder():

@@ -35,6 +35,7 @@ class HoldReason(StrEnum):
     OTHER = "OTHER"
     SHOP_CHANGE = "SHOP_CHANGE"
     RECOVERY = "RECOVERY"
+    NO_WAREHOUSE = "NO_WAREHOUSE"
 
 
 class CancelReason(StrEnum):
@@ -335,6 +336,9 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     """Units were removed from a parcel. They will be allocated to another parcel or backordered.
 
     `delays_parcels` is true for a `ship-complete` order: no parcel ships until the units are allocated.
+
+    `excludes` is `warehouse` if the parcel's warehouse refused it, and `skus` if a warehouse with untracked stock lacks
+    the units. The order then avoids that warehouse, or its SKUs there, until a `NO_WAREHOUSE` hold is released.
     """
 
     SCHEMA = 2
@@ -343,6 +347,7 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     units: tuple[Units, ...]
     at: datetime
     delays_parcels: bool = False
+    excludes: Literal["", "warehouse", "skus"] = ""
 
     def summary(self) -> str:
         return f"{format_units(self.units)} removed from {decode_id(self.fulfillment_id)}, to be reallocated"

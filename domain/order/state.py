@@ -68,6 +68,7 @@ class Order(Struct, frozen=True, kw_only=True):
     - `cancelling_units`: the units of a pending partial cancellation.
     - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
     - `delays_parcels`: a `ship-complete` order has lost units, so its parcels wait while any unit is unallocated.
+    - `excluded`: the (warehouse, SKU) pairs that allocation avoids. An empty SKU stands for all.
     """
 
     placed: OrderPlaced | None = None
@@ -92,6 +93,7 @@ class Order(Struct, frozen=True, kw_only=True):
     open_units: tuple[Units, ...] = ()
     unplanned_units: tuple[Units, ...] = ()
     delays_parcels: bool = False
+    excluded: tuple[tuple[str, str], ...] = ()
 
     @property
     def holds_placed(self) -> int:
@@ -175,7 +177,8 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return _apply_hold(order, event)
         case HoldReleased():
             holds = {name: hold for name, hold in order.holds.items() if name != (event.name or event.reason)}
-            return replace(order, holds=holds, planned_at=None)
+            excluded = () if event.reason is HoldReason.NO_WAREHOUSE else order.excluded
+            return replace(order, holds=holds, planned_at=None, excluded=excluded)
         case FulfillmentPlanned():
             planned = replace(
                 order,
@@ -199,6 +202,7 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return _apply_address_change(order, event)
         case AssignmentReduced():
             kept = _reduce_assignments(order.assignments, event)
+            order = _exclude(order, event) if event.excludes else order
             return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
         case AssignmentExtended():
             return _recount(_apply_extension(order, event))
@@ -253,6 +257,12 @@ def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended) -> Orde
         backorders=event.backorders,
         short_since=order.short_since if has_backordered_units(event.backorders) else None,
     )
+
+
+def _exclude(order: Order, event: AssignmentReduced) -> Order:
+    warehouses = [item.warehouse for item in order.assignments if item.fulfillment_id == event.fulfillment_id]
+    skus = [units.sku for units in event.units] if event.excludes == "skus" else [""]
+    return replace(order, excluded=(*order.excluded, *((warehouse, sku) for warehouse in warehouses for sku in skus)))
 
 
 def _reduce_assignments(assignments: Sequence[Assignment], event: AssignmentReduced) -> tuple[Assignment, ...]:

@@ -24,7 +24,7 @@ def hold_label(hold: Hold) -> str:
     return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
 
 
-def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911 - one case per reason
+def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911, PLR0912 - one case per reason
     """Return what the order's state shows about the cause of an active hold, or an empty string."""
     payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
     if hold.rule_reason or name != hold.reason:
@@ -43,6 +43,8 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911 - one 
         refunded = payment.refunded_externally(total.currency)
         cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
         return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
+    if reason is HoldReason.NO_WAREHOUSE:
+        return _lack_of_warehouse(view)
     if reason is HoldReason.RECOVERY:
         return "; ".join(view.process.recovery.doubts)
     if reason is HoldReason.INCORRECT_ADDRESS:
@@ -74,6 +76,9 @@ def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: C9
         return (action, "orders change", "--payment-token-file FILE") if view.payment.declined else (action, *release)
     if reason is HoldReason.INCORRECT_ADDRESS:
         return "Correct the address, or cancel the order.", *release
+    if reason is HoldReason.NO_WAREHOUSE and not funding(view, value).unpaid:
+        action = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
+        return action, *release
     if reason is HoldReason.RECOVERY:
         return _recovery_advice(view, release)
     if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
@@ -97,6 +102,16 @@ def is_unverified(view: OrderView) -> bool:
     """Return whether the last authorization found a completed checkout whose payment cannot be verified."""
     payment = view.payment
     return payment.declined is not None and payment.decline_codes.get(payment.authorizations) in UNVERIFIED
+
+
+def _lack_of_warehouse(view: OrderView) -> str:
+    causes = [
+        f"{warehouse} lacks {decode_id(sku)}" if sku else f"{warehouse} refused the parcel"
+        for warehouse, sku in dict.fromkeys(view.order.excluded)
+    ]
+    if not causes:
+        return "the order has a SKU that is in the `skus` of no warehouse that may ship it"
+    return f"{', '.join(causes)}, and no other warehouse has the goods"
 
 
 def _recovery_advice(view: OrderView, release: tuple[str, str]) -> tuple[str, str, str]:

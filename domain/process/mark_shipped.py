@@ -18,6 +18,7 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.departures import record_shipped, require_parcel
 from orderwright.domain.process.steps.picking import units_in
+from orderwright.domain.process.warehouse_selection import WarehouseSetup
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, subtract_units
 
@@ -128,5 +129,5 @@ def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: 
     changes += release(warehouse, parcel_id, remaining, context)
     if blocked:
         return changes
-    sender = parcel.created.sender if parcel.created else "person"
-    return changes + create_parcel(view, new_assignment, sender, context, ahead_of_queue=True)
+    setup = WarehouseSetup.of(parcel.created) if parcel.created else WarehouseSetup()
+    return changes + create_parcel(view, new_assignment, setup, context, ahead_of_queue=True)

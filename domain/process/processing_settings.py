@@ -1,6 +1,6 @@
 """Timeouts and business settings for order processing."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from msgspec import Struct
@@ -9,7 +9,7 @@ from orderwright.domain.fulfillment import Sender
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.order.holds import RuleHold
 from orderwright.domain.order.state import Order
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 
 
 class Policy(Struct, frozen=True, kw_only=True):
@@ -28,6 +28,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
       pay again.
     - `sender`: how newly planned parcels are dispatched.
+    - `warehouse_setups`: by ID, the warehouses that name their own service or have untracked stock.
     - `letters`: the optional customer emails enabled for new orders.
     - `pick_within`: the time a warehouse has to ship a parcel.
     - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
@@ -51,12 +52,21 @@ class Policy(Struct, frozen=True, kw_only=True):
     amount_steps: tuple[tuple[str, int], ...] = ()
     cancel_unpaid: bool = False
     sender: Sender = "carrier"
+    warehouse_setups: Mapping[str, WarehouseSetup] = {}
     letters: tuple[OptionalEmail, ...] = ()
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
     return_window: timedelta = timedelta(days=30)
     paid_before: tuple[str, ...] = ()
     sync_payments: bool = False
+
+    def setup_of(self, warehouse: str) -> WarehouseSetup:
+        """Return how the warehouse ships new parcels."""
+        return self.warehouse_setups.get(warehouse) or WarehouseSetup(sender=self.sender)
+
+    def senders(self) -> set[Sender]:
+        """Return every way in which new parcels can be dispatched."""
+        return {self.sender, *(setup.sender for setup in self.warehouse_setups.values())}
 
     def may_act_for(self, since: datetime, now: datetime) -> timedelta:
         """Return how much longer a request whose key was first used at or after `since` can be safely resent.

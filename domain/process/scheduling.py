@@ -127,6 +127,12 @@ def _job(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: date
     return DesiredJob(JobKey(view.order_id, step, part, ordinal), due)
 
 
+def _warehouse_job(view: OrderView, step: Step, number: int, ordinal: int, due: datetime | None = None) -> DesiredJob:
+    """Return a job that waits only for the service of the parcel's own warehouse."""
+    name = view.fulfillments[number].service_name()
+    return DesiredJob(JobKey(view.order_id, step, number, ordinal), due, name and f"warehouse:{name}")
+
+
 def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the one payment operation that is pending or may start."""
     order, payment = view.order, view.payment
@@ -365,7 +371,8 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one b
         if parcel.voidable_labels:
             yield from (_job(view, Step.DELIVER, number, ordinal) for ordinal in poll_ordinals(view, number))
         if parcel.open:
-            yield _job(view, Step(parcel.open), number, parcel.open_ordinal())
+            job_of = _warehouse_job if parcel.open in {"pick", "stand_down"} else _job
+            yield job_of(view, Step(parcel.open), number, parcel.open_ordinal())
             if parcel.under_way():
                 yield _job(view, Step.DELIVER, number)
         elif parcel.stood_down or parcel.handed_over:
@@ -399,15 +406,15 @@ def awaits_capture(view: OrderView) -> bool:
 
 def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJob:
     """Return the next job for an unshipped parcel: get a label for the current address, then hand over or pick."""
-    if parcel.is_pickup():
-        return _job(view, Step.PICK, number, parcel.picks + 1)
+    if not parcel.needs_label():
+        return _warehouse_job(view, Step.PICK, number, parcel.picks + 1)
     if not parcel.tracking:
         return _job(view, Step.LABEL, number, parcel.labels + 1)
     if parcel.address != view.order.address or parcel.voided:
         return _final_label_check(view, number) or _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.created is None or parcel.created.sender == "carrier":
         return _job(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
-    return _job(view, Step.PICK, number, parcel.picks + 1)
+    return _warehouse_job(view, Step.PICK, number, parcel.picks + 1)
 
 
 def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJob:
@@ -417,9 +424,9 @@ def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJo
     valid.
     """
     if _must_cancel_pick(view, parcel):
-        return _job(view, Step.STAND_DOWN, number, parcel.stand_downs + 1)
+        return _warehouse_job(view, Step.STAND_DOWN, number, parcel.stand_downs + 1)
     due = None if parcel.pick or parcel.picking_since is None else parcel.picking_since + LIST_RECHECK
-    return _job(view, Step.SHIP, number, parcel.picks, due)
+    return _warehouse_job(view, Step.SHIP, number, parcel.picks, due)
 
 
 def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
@@ -453,7 +460,11 @@ def _return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield a job for each customer email that is still to be sent."""
     parcels = view.fulfillments.items()
-    emails = [(number, Template.SHIPPED) for number, parcel in parcels if parcel.handed_over and parcel.tracking]
+    emails = [
+        (number, Template.SHIPPED)
+        for number, parcel in parcels
+        if parcel.handed_over and (parcel.tracking or parcel.buys_label())
+    ]
     emails += [(n, Template.READY_FOR_PICKUP) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
     if (placed := view.order.placed) is not None and placed.letters:
         emails += _optional_emails(view, placed.letters)

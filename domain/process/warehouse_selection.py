@@ -7,12 +7,14 @@ shipping policy determines whether out-of-stock units are backordered or cancell
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from itertools import combinations
 
 from msgspec import Struct
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.order import Backorder, ShippingPolicy
+from orderwright.domain.fulfillment import Create, FulfillmentCreated, Sender
+from orderwright.domain.order import Assignment, Backorder, ShippingPolicy
 from orderwright.domain.values import Units
 
 MAX_COMBINATION_CANDIDATES = 12  # warehouses; gives 286 combinations of two or three
@@ -23,6 +25,47 @@ class Warehouse(Struct, frozen=True, kw_only=True):
 
     id: str
     countries: tuple[str, ...] = ()
+
+
+class WarehouseSetup(Struct, frozen=True, kw_only=True):
+    """How a warehouse ships. Each parcel records these values when it is created; see `FulfillmentCreated`.
+
+    `skus` lists what a warehouse with `untracked` stock supplies.
+    """
+
+    sender: Sender = "carrier"
+    own_service: bool = False
+    buys_label: bool = False
+    untracked: bool = False
+    skus: frozenset[str] = frozenset()
+
+    @classmethod
+    def of(cls, parcel: FulfillmentCreated) -> "WarehouseSetup":
+        """Return the values that a parcel recorded, for another parcel that takes over some of its units."""
+        return cls(
+            sender=parcel.sender,
+            own_service=parcel.own_service,
+            buys_label=parcel.buys_label,
+            untracked=parcel.untracked,
+        )
+
+    def is_external(self) -> bool:
+        """Return whether the warehouse named a service that Orderwright calls."""
+        return self.own_service and self.sender == "service"
+
+    def create(self, order_id: str, assignment: Assignment, at: datetime) -> Create:
+        """Return the command that creates a parcel with these values."""
+        return Create(
+            fulfillment_id=assignment.fulfillment_id,
+            order_id=order_id,
+            warehouse=assignment.warehouse,
+            units=assignment.units,
+            at=at,
+            sender=self.sender,
+            own_service=self.own_service,
+            buys_label=self.buys_label,
+            untracked=self.untracked,
+        )
 
 
 class Plan(Struct, frozen=True, kw_only=True):
@@ -43,12 +86,13 @@ def plan(
     available: Mapping[tuple[str, str], int],
     warehouses: Sequence[Warehouse],
     policy: ShippingPolicy,
+    backorder_at: str = "",
 ) -> Plan:
     """Assign `demand` to `warehouses` (in order of preference), given the units available by (warehouse, sku).
 
     To minimize parcels, repeatedly take the warehouse that covers the most remaining units. If fewer warehouses can
     ship as many units, use those instead; that search covers only the twelve most preferred warehouses. Backorders go
-    to the most preferred warehouse.
+    to `backorder_at`, by default the most preferred warehouse.
     """
     if not warehouses:
         raise Misconfigured("no warehouse is configured; add at least one to the `warehouses` setting")
@@ -61,8 +105,22 @@ def plan(
     if policy is ShippingPolicy.CANCEL_REMAINDER:
         return Plan(parcels=tuple(parcels), backorders=(), missing=missing)
     if policy is ShippingPolicy.COMPLETE:
-        return Plan(parcels=(), backorders=_backorders(demand, warehouses[0].id, missing))
-    return Plan(parcels=tuple(parcels), backorders=_backorders(missing, warehouses[0].id, missing))
+        return Plan(parcels=(), backorders=_backorders(demand, backorder_at or warehouses[0].id, missing))
+    return Plan(parcels=tuple(parcels), backorders=_backorders(missing, backorder_at or warehouses[0].id, missing))
+
+
+def shippable_units(
+    demand: Sequence[Units], available: Mapping[tuple[str, str], int], warehouses: Sequence[Warehouse]
+) -> int:
+    """Return how many units of `demand` these warehouses can ship together."""
+    return _shippable_units(warehouses, _by_sku(demand), available)
+
+
+def _by_sku(demand: Sequence[Units]) -> Counter[str]:
+    required = Counter[str]()
+    for units in demand:
+        required[units.sku] += units.quantity
+    return required
 
 
 def _backorders(demand: Sequence[Units], warehouse: str, missing: Sequence[Units]) -> tuple[Backorder, ...]:
@@ -95,9 +153,7 @@ def _smaller_combination(
     parcels: int, demand: Sequence[Units], stock: Mapping[tuple[str, str], int], warehouses: Sequence[Warehouse]
 ) -> Sequence[Warehouse]:
     """Return two or three warehouses that ship the maximum number of units in fewer parcels, if there are any."""
-    required = Counter[str]()
-    for units in demand:
-        required[units.sku] += units.quantity
+    required = _by_sku(demand)
     stocked = [warehouse for warehouse in warehouses if any(stock.get((warehouse.id, sku), 0) > 0 for sku in required)]
     maximum = _shippable_units(stocked, required, stock)
     groups = (

@@ -242,7 +242,7 @@ class StockReconciler:
     def _required_allocations(self) -> Quantities:
         required: Quantities = {}
         for parcel in self.parcels.values():
-            for units in parcel.units:
+            for units in () if parcel.untracked else parcel.units:
                 key = (stock_stream(parcel.warehouse, units.sku), parcel.fulfillment_id)
                 required[key] = required.get(key, 0) + units.quantity
         return required

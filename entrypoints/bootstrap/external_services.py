@@ -62,6 +62,10 @@ class Gateway:
         steps = load_steps(self._settings.custom_steps)
         return CustomStepCaller.connect(steps, self._exit_stack, self._settings.call_deadline_s)
 
+    def of_warehouse(self, warehouse_id: str) -> "Gateway":
+        """Return a factory whose warehouse service is the one that this warehouse uses. Raises `Misconfigured`."""
+        return Gateway(self._settings.of_warehouse(warehouse_id), self._exit_stack)
+
     def single_service(self, name: str) -> "GatewayRouter":
         """Build a router for one service only. Raises `Misconfigured`."""
         from orderwright.infrastructure.gateways.adapter_selection import single_service_router
@@ -158,8 +162,9 @@ class Webhooks:
 
     def service_secrets(self) -> Callable[[], Sequence[str]] | None:
         """Return the signing secrets for services that implement the Orderwright protocol, or None if unset."""
-        token = self._settings.service_token
-        return (lambda: [reload_secret(token.get_secret_value())]) if token else None
+        own = [warehouse.service_token for warehouse in self._settings.warehouses]
+        tokens = [token.get_secret_value() for token in (self._settings.service_token, *own) if token]
+        return (lambda: list(map(reload_secret, tokens))) if tokens else None
 
     def processor(self, send_wakeups: "SendWakeUps", *, poll_provider: bool = False) -> "InboxProcessor":
         """Build the worker that processes the inbox. Its command handler needs no access to customer keys."""

@@ -12,10 +12,11 @@ from orderwright.application.business_rules import HoldRule, WarehouseRule, chec
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.custom_steps.scheduling import dependency_name
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.infrastructure.gateways import providers
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
 
@@ -137,6 +138,7 @@ def policy(settings: Settings) -> Policy:
         cancel_unpaid=settings.unpaid_remainder == "cancel",
         letters=settings.optional_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
+        warehouse_setups=warehouse_setups(settings),
         pick_within=timedelta(seconds=settings.pick_within_s),
         return_window=timedelta(days=settings.return_window_days),
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
@@ -158,6 +160,21 @@ _SENDERS: Mapping[str, Literal["carrier", "person"]] = {"": "carrier", "manual":
 def warehouses(settings: Settings) -> tuple[Warehouse, ...]:
     """Return the warehouses in order of preference."""
     return tuple(Warehouse(id=warehouse.id, countries=warehouse.countries) for warehouse in settings.warehouses)
+
+
+def warehouse_setups(settings: Settings) -> dict[str, WarehouseSetup]:
+    """Return how each warehouse ships, if it differs from the default."""
+    return {
+        warehouse.id: WarehouseSetup(
+            sender=_SENDERS.get(warehouse.service or settings.warehouse_service, "service"),
+            own_service=bool(warehouse.service),
+            buys_label=warehouse.buys_labels,
+            untracked=not warehouse.track_stock,
+            skus=frozenset(map(encode_id, warehouse.skus or ())),
+        )
+        for warehouse in settings.warehouses
+        if warehouse.service or not warehouse.track_stock
+    }
 
 
 def default_name(process_type: str) -> str:

@@ -53,7 +53,7 @@ class InProcessPipeline:
         self.services = InProcessServices(clock=lambda: datetime.now(UTC) + self._offset)
         runtime.on_close(self.services.simulator.ledger.close)
         self.services.behave(
-            drop_offs=runtime.settings.warehouse_service == "manual", one_capture=runtime.settings.one_capture
+            drop_offs="manual" in runtime.settings.warehouse_services, one_capture=runtime.settings.one_capture
         )
         self._worker = processes.step_worker(runtime, gateways=self._gateways(runtime)).worker
         runtime.on_close(self._worker.calls.close)
@@ -102,6 +102,11 @@ class InProcessPipeline:
         for name, value in settings:
             if name in _SERVICE_SETTINGS and value not in _OFFLINE_SERVICES:
                 raise Misconfigured(f"the test pipeline never calls external services; remove the setting {name}")
+        for warehouse in settings.warehouses:
+            if warehouse.has_external_service:
+                raise Misconfigured(
+                    f"the test pipeline never calls external services; set the service of {warehouse.id} to manual"
+                )
         built_in = Services(settings, ExitStack())
         return replace(
             fakes.gateways(),

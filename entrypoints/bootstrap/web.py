@@ -34,6 +34,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         models=storage.read_models(),
         tracking_url=runtime.queries.tracking_url(),
         warehouses=[warehouse.id for warehouse in runtime.settings.warehouses] if knows_warehouses else (),
+        untracked_skus={item.id: set(item.skus) for item in runtime.settings.warehouses if item.skus is not None},
         open_feed=runtime.open_feed,
         keys=storage.key_store,
         pseudonyms=runtime.customers.pseudonyms,

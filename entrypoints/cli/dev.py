@@ -90,7 +90,7 @@ def _with_dev_defaults(cli: Cli, behaviour: str) -> str:
     """Make the simulated carrier return label files, and accept drop-offs from a manual warehouse."""
     import json
 
-    defaults = {"sample_labels": True, "drop_offs": cli.settings.warehouse_service == "manual"}
+    defaults = {"sample_labels": True, "drop_offs": "manual" in cli.settings.warehouse_services}
     with suppress(ValueError, TypeError):  # the simulator reports invalid JSON
         return json.dumps({**defaults, **json.loads(behaviour)})
     return behaviour
@@ -138,7 +138,7 @@ def _welcome_message(cli: Cli, url: str, processes: int) -> str:
     warehouse = {
         "": "Parcels ship automatically. To pick, print and ship them, set ORDERWRIGHT_WAREHOUSE_SERVICE=manual.\n",
         "manual": "Print labels and packing slips, and ship parcels, on the dashboard's Warehouse page.\n",
-    }.get(cli.settings.warehouse_service or "", "")
+    }.get("manual" if "manual" in (services := cli.settings.warehouse_services) else max(services), "")
     return (
         f"{outbox}{processes} processes running; external services are at {url}. In another terminal:\n"
         f"  {program()} stock receive MAIN CUP-BLUE 100 --delivery truck-1{where}\n"

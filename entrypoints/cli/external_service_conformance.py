@@ -13,7 +13,7 @@ import typer
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
-from orderwright.entrypoints.cli.exit_codes import FAILED
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
 
 if TYPE_CHECKING:
@@ -53,6 +53,9 @@ def check(  # noqa: PLR0913 - one parameter per option
     sku: Annotated[
         str, typer.Option(help="SKU to use when testing a warehouse service; the warehouse must have this SKU in stock")
     ] = "CHECK",
+    warehouse: Annotated[
+        str, typer.Option(help="ID of the warehouse whose service to test (default: the setting warehouse_service)")
+    ] = "",
     email: Annotated[str, typer.Option(help="recipient address for testing an email service")] = "",
     timeout: Annotated[
         float, typer.Option(help="seconds to wait for the external service to finish an operation", min=0)
@@ -66,23 +69,27 @@ def check(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.conformance.carrier import allowed_rates_check
     from orderwright.application.conformance.service_assertions import TEST_ADDRESS
 
+    if warehouse and (name != "warehouse" or service):
+        raise Usage("--warehouse selects a warehouse service from the settings; use `services check warehouse` alone")
     if service:
         cli.flags[f"{name}_service"] = service
     with cli.runtime() as runtime:
-        gateway = runtime.gateway.single_service(name)
-        _require_test_mode(runtime.gateway.mode(name), is_test=sandbox)
-        warehouse, sender = next(iter(cli.settings.ship_from.items()), ("MAIN", None))
+        adapters = runtime.gateway.of_warehouse(warehouse) if warehouse else runtime.gateway
+        gateway = adapters.single_service(name)
+        _require_test_mode(adapters.mode(name), is_test=sandbox)
+        origin, sender = next(iter(cli.settings.ship_from.items()), ("MAIN", None))
         runner = CheckRunner(
             service=gateway,
-            unauthorized_service=runtime.gateway.with_invalid_token(name),
+            unauthorized_service=adapters.with_invalid_token(name),
             token=token,
             declined=declined,
             currency=currency,
             sku=parse_id(sku, "--sku"),
             email=email,
             one_capture=cli.settings.one_capture,
-            hands_over=not cli.settings.warehouse_service,
-            warehouse=warehouse,
+            hands_over="" in cli.settings.warehouse_services,
+            warehouse=(warehouse or "MAIN") if name == "warehouse" else origin,
+            buys_labels=any(item.buys_labels for item in cli.settings.warehouses if item.id == warehouse),
             ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic
             timeout_s=timeout,
         )

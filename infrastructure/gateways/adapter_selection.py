@@ -37,6 +37,9 @@ def build_router(
         risk=services.risk(),
         label_defaults=LabelDefaults(settings),
         warehouse=None if settings.warehouse_service in {"", "manual"} else services.warehouse(),
+        own_warehouses={
+            item.id: services.own_warehouse(item.id) for item in settings.warehouses if item.has_external_service
+        },
     )
     return replace(
         ports, cooperative_services=frozenset(services.cooperative_services), max_concurrency=services.max_concurrency
@@ -121,6 +124,19 @@ class Services:
         """Build the adapter for an external warehouse service."""
         warehouse: outside.Warehouse = self._adapter("warehouse_service", http.HttpWarehouse, {})
         return warehouse
+
+    def own_warehouse(self, warehouse_id: str) -> outside.Warehouse:
+        """Build the adapter for the service that a warehouse names, with its own connections and token."""
+        own, name = Services(self._settings.of_warehouse(warehouse_id), self._exit_stack), f"warehouse:{warehouse_id}"
+        try:
+            adapter = own.warehouse()
+        except Misconfigured as error:
+            raise Misconfigured(f"the service of warehouse {warehouse_id}: {error}") from error
+        if own.cooperative_services:
+            self.cooperative_services.add(name)
+        if own.max_concurrency:
+            self.max_concurrency[name] = own.max_concurrency["warehouse"]
+        return adapter
 
     def _adapter(
         self, name: str, http_adapter: Callable[[ConnectionPool], Any], factories: dict[str, Callable[[], Any]]

@@ -57,6 +57,10 @@ def check_services(settings: Settings) -> Iterator[ServiceHealth]:
         choice = str(getattr(settings, f"{name}_service"))
         if choice:
             yield _check(name, choice, settings)
+    for warehouse in settings.warehouses:
+        if warehouse.has_external_service:
+            own = _check("warehouse", warehouse.service, settings.of_warehouse(warehouse.id))
+            yield own._replace(name=f"warehouse:{warehouse.id}")
 
 
 def mode(name: str, settings: Settings) -> str:

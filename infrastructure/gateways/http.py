@@ -131,6 +131,8 @@ class HttpWarehouse:
             tracking=request.tracking,
             due=request.due,
         )
+        if request.buy_label:
+            body["buy_label"] = True
         return http_endpoints.PICK.call(self._pool, request.key, body).to_domain()
 
     def follow(self, request: outside.FollowPick) -> outside.PickStatus:

@@ -73,6 +73,8 @@ class Providers(Protocol):
     @property
     def warehouse(self) -> outside.Warehouse | None: ...
     @property
+    def own_warehouses(self) -> Mapping[str, outside.Warehouse]: ...
+    @property
     def cooperative_services(self) -> frozenset[str]: ...
     def inquire(self, request: outside.Request) -> outside.Answer | None: ...
     def read_payments(self, request: outside.ReadPayments) -> outside.PaymentStates: ...
@@ -102,12 +104,10 @@ def services_without_history(providers: Providers, controls: Mapping[str, str]) 
     has_lookup = not isinstance(providers.carrier, LabelHistory | ManualLabelCarrier)
     if (key := controls.get("carrier")) and has_lookup and not _ask(providers, "carrier", _label_lookup(key)):
         yield "carrier"
-    if (
-        (key := controls.get("warehouse"))
-        and providers.warehouse
-        and not _ask(providers, "warehouse", _pick_lookup(key))
-    ):
-        yield "warehouse"
+    for name in _warehouses(providers):
+        service = _dependency(name)
+        if (key := controls.get(service)) and not _ask(providers, service, _pick_lookup(key, name)):
+            yield service
 
 
 @dataclass(slots=True)
@@ -116,6 +116,7 @@ class _Search:
     request: FindLostCalls
     calls: dict[str, LostCall] = field(default_factory=dict)
     shipped: dict[int, tuple[str, str]] = field(default_factory=dict)
+    picked_by: dict[int, tuple[str, ...]] = field(default_factory=dict)
 
     def run(self) -> LostCalls:
         request, gateway = self.request, self.providers.payments
@@ -138,9 +139,10 @@ class _Search:
             restored_at=request.restored_at,
             calls=tuple(self.calls.values()),
             shipped=self.shipped,
+            picked_by=self.picked_by,
             states=self.providers.read_payments(read).states if references else {},
             unverifiable=tuple(sorted(unverifiable - ({"payment"} if request.payments_listed else set()))),
-            manual_labels=isinstance(self.providers.carrier, ManualLabelCarrier),
+            manual_labels=request.staff_buy_labels or isinstance(self.providers.carrier, ManualLabelCarrier),
         )
 
     def _series(self, series: str, look_up: Callable[[str], LostCall | None], gap: int = MAX_GAP) -> list[LostCall]:
@@ -178,7 +180,7 @@ class _Search:
 
     def _services_with_lookup(self) -> set[str]:
         carrier = set() if isinstance(self.providers.carrier, LabelHistory | ManualLabelCarrier) else {"carrier"}
-        return carrier | ({"warehouse"} if self.providers.warehouse else set())
+        return carrier | set(map(_dependency, _warehouses(self.providers)))
 
     def _find_payment_operations(self, parcels: Iterable[str]) -> None:
         request, reference = self.request, self._references()[-1]
@@ -249,13 +251,13 @@ class _Search:
         bought = self._series(f"{parcel_id}:label", self._label, gap=0 if parcel.tracking else MAX_GAP)
         labels = [call.answer for call in bought if isinstance(call.answer, outside.LabelBought)]
         tracking = self._unrefunded(parcel_id, [parcel.tracking, *(label.tracking for label in labels)])
-        if self.providers.warehouse:
-            self._find_picks(parcel_id, parcel)
+        names = [name for name in _warehouses(self.providers) if parcel.service_name in {None, name}]
+        picking = [name for name in names if self._find_picks(parcel_id, parcel, name)]
         if tracking and self.request.sender == "carrier":
             self._series(
                 f"{parcel_id}:scan", lambda key: self._carrier(outside.HandOverParcel(key=key, tracking=tracking))
             )
-        if tracking and self.request.sender != "service" and self._is_scanned(tracking):
+        if tracking and self.request.sender != "service" and not picking and self._is_scanned(tracking):
             self.shipped[parcel.number] = ("", "")
         return len(self.calls) > before
 
@@ -278,29 +280,32 @@ class _Search:
             self.calls[key] = call
         return ""
 
-    def _find_picks(self, parcel_id: str, parcel: outside.ParcelToCheck) -> None:
-        picks = self._series(
-            f"{parcel_id}:pick", lambda key: _lost_call(key, _ask(self.providers, "warehouse", _pick_lookup(key)))
+    def _find_picks(self, parcel_id: str, parcel: outside.ParcelToCheck, name: str) -> bool:
+        """Search the parcel's calls at one warehouse service. Return whether that service has an active pick."""
+        service, warehouse = _dependency(name), _warehouses(self.providers)[name]
+
+        def look_up(request: outside.PickRequest) -> LostCall | None:
+            call = _lost_call(request.key, _ask(self.providers, service, request))
+            if call and isinstance(request, outside.PickParcel):
+                self.picked_by[parcel.number] = (*self.picked_by.get(parcel.number, ()), name)
+            return call
+
+        picks = self._series(f"{parcel_id}:pick", lambda key: look_up(_pick_lookup(key, name)))
+        own = picks if name in self.picked_by.get(parcel.number, ()) else []
+        references = [parcel.pick, *(c.answer.reference for c in own if isinstance(c.answer, outside.PickAccepted))]
+        if not (reference := next(filter(None, reversed(references)), "")):
+            return False
+        cancelled = self._series(
+            f"{parcel_id}:stand-down",
+            lambda key: look_up(outside.StandDownPick(key=key, reference=reference, service_name=name)),
         )
-        references = [
-            parcel.pick,
-            *(call.answer.reference for call in picks if isinstance(call.answer, outside.PickAccepted)),
-        ]
-        if not (references := list(filter(None, references))) or (warehouse := self.providers.warehouse) is None:
-            return
-
-        def look_up(key: str) -> LostCall | None:
-            return _lost_call(
-                key, _ask(self.providers, "warehouse", outside.StandDownPick(key=key, reference=references[-1]))
-            )
-
-        cancelled = [call.answer for call in self._series(f"{parcel_id}:stand-down", look_up)]
-        if outside.PickStoodDown(reference=references[-1]) not in cancelled:
-            status = _guarded(
-                self.providers, "warehouse", lambda: warehouse.follow(outside.FollowPick(reference=references[-1]))
-            )
-            if status.status == "shipped":
-                self.shipped[parcel.number] = (status.tracking, status.carrier)
+        if outside.PickStoodDown(reference=reference) in [call.answer for call in cancelled]:
+            return False
+        request = outside.FollowPick(reference=reference, service_name=name)
+        status = _guarded(self.providers, service, lambda: warehouse.follow(request))
+        if status.status == "shipped":
+            self.shipped[parcel.number] = (status.tracking, status.carrier)
+        return True
 
     def _label(self, key: str) -> LostCall | None:
         if isinstance(carrier := self.providers.carrier, LabelHistory):
@@ -309,6 +314,15 @@ class _Search:
 
     def _carrier(self, request: outside.ParcelRequest) -> LostCall | None:
         return _lost_call(request.key, _ask(self.providers, "carrier", request))
+
+
+def _warehouses(providers: Providers) -> dict[str, outside.Warehouse]:
+    """Return the warehouse services by `service_name`."""
+    return {**({"": providers.warehouse} if providers.warehouse else {}), **providers.own_warehouses}
+
+
+def _dependency(service_name: str) -> str:
+    return f"warehouse:{service_name}" if service_name else "warehouse"
 
 
 def _until_gap(first: int, is_used: Callable[[int], bool]) -> int:
@@ -343,10 +357,18 @@ def _label_lookup(key: str) -> outside.BuyLabel:
     )
 
 
-def _pick_lookup(key: str) -> outside.PickParcel:
+def _pick_lookup(key: str, service_name: str) -> outside.PickParcel:
     parcel, never = subject_of_key(key), datetime.max.replace(tzinfo=UTC)
     return outside.PickParcel(
-        key=key, fulfillment_id=parcel, warehouse="", person=_NO_PERSON, units=(), service="", tracking="", due=never
+        key=key,
+        fulfillment_id=parcel,
+        warehouse="",
+        person=_NO_PERSON,
+        units=(),
+        service="",
+        tracking="",
+        due=never,
+        service_name=service_name,
     )
 
 

@@ -145,8 +145,11 @@ class Pick(TypedDict):
     ship_to: Address
     units: Annotated[list[PickUnits], Field(min_length=1)]
     service: Annotated[str, Field(description="Shipping service selected in the order", examples=["express"])]
-    tracking: Annotated[str, Field(description="Tracking number of the label, or a reference for a store pickup")]
+    tracking: Annotated[str, Field(description="Tracking number of the label, or a reference if there is none")]
     due: Annotated[datetime, Field(description="Ship-by deadline")]
+    buy_label: NotRequired[
+        Annotated[bool, Field(description="Present if the warehouse buys the label and reports its tracking number")]
+    ]
 
 
 class StandDown(TypedDict):

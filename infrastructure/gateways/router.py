@@ -80,6 +80,8 @@ _RESPONSE_TYPES: dict[type[Request], tuple[type[Answer], ...]] = {
 class GatewayRouter:
     """The adapters of all external services. The warehouse is optional.
 
+    `own_warehouses` holds the adapters of the warehouses that name their own service, by warehouse ID.
+
     `close` runs `close_callbacks` and may be called more than once. `cooperative_services` lists the services (by their
     names in the settings) that do all I/O through a `ConnectionPool`, so one thread can run their calls concurrently.
     `max_concurrency` lists the services whose concurrency limit adapts automatically, with the highest limit that one
@@ -92,6 +94,7 @@ class GatewayRouter:
     mail: Notifier
     warehouse: Warehouse | None = None
     custom_steps: CustomStepCaller = field(default_factory=CustomStepCaller)
+    own_warehouses: Mapping[str, Warehouse] = field(default_factory=dict)
     close_callbacks: tuple[Callable[[], None], ...] = ()
     cooperative_services: frozenset[str] = frozenset()
     label_defaults: Callable[[BuyLabel], BuyLabel] | None = None
@@ -131,7 +134,7 @@ class GatewayRouter:
             case BuyLabel() | RefundLabel() | HandOverParcel():
                 return _check_response_type(request, self.carrier.inquire(_lookup_argument(self.carrier, request)))
             case PickParcel() | StandDownPick():
-                return _check_response_type(request, self._warehouse().inquire(request))
+                return _check_response_type(request, self._warehouse(request.service_name).inquire(request))
             case AssessRisk() | NotifyCustomer() | TrackParcel() | FollowPick() | ReadPayments() | FindLostCalls():
                 return None
             case CallCustomStep():
@@ -219,15 +222,22 @@ class GatewayRouter:
     def _call_warehouse(self, request: PickRequest | FollowPick) -> Answer:
         match request:
             case PickParcel():
-                return self._warehouse().pick(request)
+                return self._warehouse(request.service_name).pick(request)
             case StandDownPick():
-                return self._warehouse().stand_down(request)
+                return self._warehouse(request.service_name).stand_down(request)
             case FollowPick():
-                return self._warehouse().follow(request)
+                return self._warehouse(request.service_name).follow(request)
             case _:
                 assert_never(request)
 
-    def _warehouse(self) -> Warehouse:
+    def _warehouse(self, name: str) -> Warehouse:
+        if name in self.own_warehouses:
+            return self.own_warehouses[name]
+        if name:
+            raise Poison(
+                f"the parcel belongs to the service of warehouse {name}, which is no longer in the `warehouses` "
+                "setting: restore the entry until its parcels have shipped, then retry this job"
+            )
         if self.warehouse is None:
             raise RuntimeError("cannot send a warehouse request: no warehouse service is configured")
         return self.warehouse

@@ -102,4 +102,4 @@ def _unchecked_calls(connection: Connection) -> dict[str, tuple[ListedCall, ...]
 
 def _controls(connection: Connection, head: int) -> dict[str, str]:
     rows = connection.execute(_SQL["controls"], {"head": head, "events": CONTROL_EVENTS}, prepare=False)
-    return {_SERVICES[event_type]: key for event_type, key in rows}
+    return {f"warehouse:{own}" if own else _SERVICES[event_type]: key for event_type, own, key in rows}

@@ -100,6 +100,7 @@ class Pick(Body):
     service: Annotated[str, Field(max_length=200)]
     tracking: Text
     due: AwareDatetime
+    buy_label: bool = False
 
 
 class StandDown(Body):

@@ -127,6 +127,7 @@ class Behavior(StrictModel):
     pick_ms: Milliseconds = 0
     pick_jitter_ms: Milliseconds = 0
     short_share: Probability = 0.0
+    refused_pick_share: Probability = 0.0
     drop_offs: bool = False
     sample_labels: bool = False
     authorization_ttl_s: Seconds = 7 * 86_400.0

@@ -32,6 +32,8 @@ class _PickRecord(NamedTuple):
 
 
 def pick(context: RequestContext, body: Pick) -> OperationResult:
+    if context.chance(context.behavior.refused_pick_share, "refused pick", context.key):
+        return rejection("over_capacity")
     units, missing = [_units_json(line, line.quantity) for line in body.units], _missing(context, body)
     short_immediately = bool(missing) and context.draw("short at once", context.key) < 0.5
     reference = context.reference("pick")
@@ -42,7 +44,7 @@ def pick(context: RequestContext, body: Pick) -> OperationResult:
         fulfillment_id=body.fulfillment_id,
         warehouse=body.warehouse,
         service=body.service,
-        tracking=body.tracking,
+        tracking=_own_label(reference) if body.buy_label else body.tracking,
         units=json.dumps(units),
         missing=json.dumps(missing),
         due=int(body.due.timestamp() * 1000),
@@ -59,7 +61,8 @@ def pick_status(context: RequestContext, reference: str) -> OperationResult:
     if record.stood_down_ms is not None:
         return OperationResult(status=409, body={"error": "stood_down", "message": "the parcel will not be sent"})
     if record.shipped_ms is not None:
-        return success("shipped", at=iso_timestamp(record.shipped_ms), tracking="", carrier="")
+        tracking, name = (record.tracking, "Northpost") if record.tracking == _own_label(reference) else ("", "")
+        return success("shipped", at=iso_timestamp(record.shipped_ms), tracking=tracking, carrier=name)
     missing = json.loads(record.missing)
     if missing and record.ready_ms <= context.now_ms:
         return success("short", at=iso_timestamp(record.ready_ms), missing=missing)
@@ -91,6 +94,11 @@ def _find(context: RequestContext, reference: str) -> _PickRecord | None:
         return record
     context.ledger.run("ship_pick", reference=reference)
     return record._replace(shipped_ms=record.ready_ms)
+
+
+def _own_label(reference: str) -> str:
+    """Return the tracking number of a label that the warehouse buys."""
+    return f"NP-{reference}"
 
 
 def _missing(context: RequestContext, body: Pick) -> list[dict[str, object]]:

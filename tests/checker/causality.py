@@ -70,6 +70,7 @@ def _requires_plan(event: Event, model: OrderModel, positions: Positions) -> Ite
     if plan.get("warehouse") != event.data["warehouse"] or plan.get("units") != event.data["units"]:
         yield "is not in the plan"
     kind, physical = parcel_kind(event), "pickup" if model.placed.get("service") == "pick-up" else "shipment"
+    kind = "shipment" if kind == "unlabelled" else kind
     for item in event.data["units"]:
         if kind != (expected := "digital" if item["line"] in model.digital_lines else physical):
             yield f"fulfills line {item['line']} as {kind}, expected {expected}"

@@ -41,6 +41,7 @@ HOLDS = {
     "UNKNOWN_DELIVERY_DATE",
     "SHOP_CHANGE",
     "RECOVERY",
+    "NO_WAREHOUSE",
     "PAYMENT_REVIEW",
     "BUSINESS_RULE",
     "SHIPPING_LABEL",
@@ -412,7 +413,8 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
     "ParcelDetailsSet": {**SHAPES["ParcelDetailsSet"], "service?": "nonblank", "export_exemption?": "nonblank"},
     "SentAnyway": {**SENT, "units": [UNITS]},
-    "AssignmentReduced": {**SHAPES["AssignmentReduced"], "delays_parcels?": "flag"},
+    "AssignmentReduced": {**SHAPES["AssignmentReduced"], "delays_parcels?": "flag", "excludes?": {"warehouse", "skus"}},
+    "PickStarted": {**SHAPES["PickStarted"], "address?": "count"},
     "ReturnRequested": {**SHAPES["ReturnRequested"], "unbilled?": "flag"},
     "LinesCancelled": {**SHAPES["LinesCancelled"], "reduced?": [ASSIGNMENT], "backorders?": [BACKORDER]},
     "ShippingAddressChanged": {**SHAPES["ShippingAddressChanged"], "note?": "text or encrypted"},
@@ -426,6 +428,10 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "MessageRestored": _DECIDED_2,
 }
 SHAPES_3: dict[str, dict[str, Any]] = {
+    "FulfillmentCreated": {
+        **SHAPES_2["FulfillmentCreated"],
+        **dict.fromkeys(("own_service?", "buys_label?", "untracked?"), "flag"),
+    },
     **{name: {**SHAPES_2[name], "name": "text"} for name in ("HoldPlaced", "HoldReleased")},
     "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},

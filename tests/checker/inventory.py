@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from tests.checker.evidence import Event, Evidence, split_fulfillment
+from tests.checker.evidence import Event, Evidence
 from tests.checker.reference_model import OrderModel, StockModel, by_line, fold, fold_stock
 from tests.checker.verdict import Findings
 
@@ -32,8 +32,7 @@ def short_picks_are_written_off(evidence: Evidence) -> Findings:
         for event in events:
             model.apply(event)
             if event.type == "ShortPicked":
-                warehouse = model.parcels[split_fulfillment(event.subject)[1]].warehouse
-                missing.update({f"stock-{warehouse}+{item['sku']}": item["quantity"] for item in event.data["units"]})
+                missing.update(model.parcel_of(event).by_stream(event.data["units"]))
     for event in evidence.of_type("StockAdjusted"):
         written_off[event.stream] -= min(event.data["quantity"], 0)
     for stream, quantity in (missing - written_off).items():

@@ -15,13 +15,14 @@ class Parcel:
     """The state of one fulfillment.
 
     Attributes:
-        kind: shipment, pickup or digital.
+        kind: shipment, unlabelled (the warehouse buys the label), pickup or digital.
         state: planned, labelled, picking, handed_over, delivered, lost, returned, stood_down or sent_anyway.
         money: The payment status if the gateway did not capture the amount.
         sent_anyway: The parcel was shipped although it was cancelled, and was not accepted as a shipment.
         removed: The units that were cancelled or taken out of the parcel, by line.
         surplus: The units that left unplanned and were not accepted as a shipment, by line.
         source: The parcel in which these units left, if they were accepted as a shipment afterwards.
+        untracked: The warehouse's stock is not tracked.
     """
 
     fulfillment_id: str
@@ -40,15 +41,16 @@ class Parcel:
     removed: Counter[int] = field(default_factory=Counter)
     surplus: Counter[int] = field(default_factory=Counter)
     source: int | None = None
+    untracked: bool = False
 
     @property
     def quantity(self) -> int:
         return sum(item["quantity"] for item in self.units)
 
     def by_stream(self, units: list[Row] | None = None) -> Counter[str]:
-        """Count `units`, or else the parcel's units, by stock stream. Digital units use no stock."""
+        """Count `units`, or else the parcel's units, by stock stream. Digital and untracked units use no stock."""
         streams = Counter[str]()
-        for item in () if self.kind == "digital" else self.units if units is None else units:
+        for item in () if self.kind == "digital" or self.untracked else self.units if units is None else units:
             streams[f"stock-{self.warehouse}+{item['sku']}"] += item["quantity"]
         return streams
 
@@ -401,9 +403,11 @@ def _outcome_unknown(model: OrderModel, event: Event) -> None:
 
 
 def parcel_kind(created: Event) -> str:
-    """Return `digital`, `pickup` or `shipment` for a `FulfillmentCreated` event."""
+    """Return `digital`, `pickup`, `unlabelled` or `shipment` for a `FulfillmentCreated` event."""
     if created.data.get("warehouse") == "":
         return "digital"
+    if created.data.get("buys_label"):
+        return "unlabelled"
     return "pickup" if created.data.get("sender") == "customer" else "shipment"
 
 
@@ -411,6 +415,7 @@ def _created(model: OrderModel, event: Event) -> None:
     fulfillment_id, data = event.subject, event.data
     number = split_fulfillment(fulfillment_id)[1]
     model.parcels[number] = Parcel(fulfillment_id, number, data["warehouse"], data["units"], parcel_kind(event))
+    model.parcels[number].untracked = data.get("untracked", False)
 
 
 def _set_parcel_state(state: str) -> Callable[[OrderModel, Event], None]:

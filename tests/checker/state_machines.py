@@ -290,6 +290,13 @@ def _with_late_reports(table: Table) -> Table:
     return table
 
 
+def _without_labels(table: Table) -> Table:
+    """Adapt the table to a parcel whose warehouse buys the label: it can be picked at once, and nothing is refunded."""
+    after = {"created": "labelled", "owed": "down"}
+    own = {key: state for key, state in table.items() if not key[1].startswith(("Label", "HandOver", "ParcelDetails"))}
+    return {key: after.get(state, state) for key, state in own.items()} | {("labelled", "ShipmentAccepted"): "gone"}
+
+
 _TABLES = {
     "order": _table(_ORDER),
     "payment": _with_refunds(_table(_PAYMENT)),
@@ -297,6 +304,7 @@ _TABLES = {
 }
 _PARCEL_TABLES = {
     "shipment": _TABLES["fulfillment"],
+    "unlabelled": _without_labels(_TABLES["fulfillment"]),
     "pickup": _with_late_reports(
         _table(_PICKUP + "".join(_AT_THE_STORE.format(state=state) for state in ("created", "picking", "ready")))
     ),

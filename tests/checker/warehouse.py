@@ -1,7 +1,10 @@
-"""Warehouse invariant (K41): a parcel ships once, and a held or cancelled parcel never ships unrecorded."""
+"""Warehouse invariant (K41): a parcel ships once, and a held or cancelled parcel never ships unrecorded.
+
+An order also avoids a warehouse that refused it, until an operator releases the hold that follows.
+"""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from tests.checker.evidence import Event, Evidence, Row, split_fulfillment
 from tests.checker.reference_model import SHIPPED_STATES, OrderModel, fold
@@ -18,6 +21,35 @@ def parcels_ship_once(evidence: Evidence) -> Findings:
             )
             model.apply(event)
     yield from _compare_with_ledger(evidence)
+    for order_id, events in evidence.orders.items():
+        yield from ((order_id, problem) for problem in _routing_violations(order_id, events))
+
+
+def _routing_violations(order_id: str, events: Sequence[Event]) -> Iterator[str]:
+    """Check that only a recorded refusal excludes a warehouse, and that no plan uses what is excluded."""
+    model, excluded, refused = OrderModel(order_id), set[tuple[str, str]](), set[str]()
+    for event in events:
+        data = event.data
+        if event.type in ("PickRefused", "PickStarted"):
+            (refused.add if event.type == "PickRefused" else refused.discard)(event.subject)
+        elif event.type == "AssignmentReduced" and "excludes" in data:
+            if data["excludes"] == "warehouse" and data["fulfillment_id"] not in refused:
+                yield f"{data['fulfillment_id']} is routed again at {event.position} without a refusal"
+            skus = [item["sku"] for item in data["units"]] if data["excludes"] == "skus" else [""]
+            excluded |= {(model.assigned[data["fulfillment_id"]]["warehouse"], sku) for sku in skus}
+        elif event.type == "HoldReleased" and data["reason"] == "NO_WAREHOUSE":
+            excluded.clear()
+        elif event.type == "FulfillmentCreated" and _is_excluded(data, excluded, model):
+            yield f"{event.subject} is planned at {data['warehouse']}, which could not ship it before"
+        model.apply(event)
+
+
+def _is_excluded(created: Row, excluded: set[tuple[str, str]], model: OrderModel) -> bool:
+    """A parcel may still take over units that were removed from another parcel of its warehouse."""
+    warehouse, skus = created["warehouse"], ["", *(item["sku"] for item in created["units"])]
+    others = [parcel for parcel in model.parcels.values() if parcel.warehouse == warehouse]
+    takes_over = any(parcel.state != "stood_down" and (parcel.removed or parcel.surplus) for parcel in others)
+    return not takes_over and any((warehouse, sku) in excluded for sku in skus)
 
 
 def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:

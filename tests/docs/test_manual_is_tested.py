@@ -43,7 +43,12 @@ TESTED = {
         "workers/intake/test_outbox.py",
         "docs/test_postgres.py",
     ),
-    "docs/how-to/warehouse.md": (4, "docs/test_back_office.py", "docs/test_development_server.py"),
+    "docs/how-to/warehouse.md": (
+        4,
+        "e2e/test_warehouse_services.py",
+        "docs/test_back_office.py",
+        "docs/test_development_server.py",
+    ),
     "docs/operations/backup.md": (
         23,
         "postgres_operations/test_backup.py",

@@ -255,8 +255,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
         Edit(
             "domain/process/scheduling.py",
-            "    if _must_cancel_pick(view, parcel):\n        return _job(view, Step.STAND_DOWN",
-            "    if view.order.holds:\n        return _job(view, Step.STAND_DOWN",
+            "    if _must_cancel_pick(view, parcel):\n        return _warehouse_job(view, Step.STAND_DOWN",
+            "    if view.order.holds:\n        return _warehouse_job(view, Step.STAND_DOWN",
         ),
     ),
     _mutant(

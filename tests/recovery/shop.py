@@ -43,6 +43,8 @@ _CONTROLS = {"Authorized": "payment", "LabelPurchased": "carrier", "PickAccepted
 class RestorableShop(ReturnsShop):
     """By default, the simulator's keys expire after a day, but its lookups and its ledger do not."""
 
+    warehouses = WAREHOUSES
+
     def __init__(self, policy=None, *, has_ledger=True, **behavior):
         Shop.__init__(self, FaultyMemory(), RecordingGateway())
         self.clock, self.has_ledger, self.policy = self.store.clock, has_ledger, policy or Policy()
@@ -74,9 +76,13 @@ class RestorableShop(ReturnsShop):
         self.close()
         self.workers.clear()
         self.handler = replace(
-            self.handler, store=self.store, policy=self.policy, warehouses=["north"], key_store=self.world.key_store
+            self.handler,
+            store=self.store,
+            policy=self.policy,
+            warehouses=[item.id for item in self.warehouses],
+            key_store=self.world.key_store,
         )
-        self.worker(lease=timedelta(days=9999))
+        self.worker(lease=timedelta(days=9999), warehouses=self.warehouses)
 
     def place(self, order_id="o1", *lines, **changes):
         """Accept an order without processing it."""
@@ -119,7 +125,7 @@ class RestorableShop(ReturnsShop):
     def recover(self, *, dry_run=False, erased=()):
         """Do what `orderwright recover` does with the orders. Return (result, detail) by order ID."""
         recovery = OrderRecovery(
-            handler=self.handler, providers=self, warehouses=WAREHOUSES, actor="test", dry_run=dry_run
+            handler=self.handler, providers=self, warehouses=self.warehouses, actor="test", dry_run=dry_run
         )
         self.recovery = recovery
         restore = recovery.with_listed_calls(structs.replace(self.store.restore, at=self.clock.now, confirmed=True))

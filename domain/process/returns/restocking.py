@@ -2,6 +2,7 @@
 
 from orderwright.domain import returns
 from orderwright.domain import stock as stocks
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import Changes, Context, by_sku, on_returns, on_stocks
@@ -17,6 +18,12 @@ def delivery_id(order_id: str, number: int) -> str:
 
 def receive(view: OrderView, receipt: returns.Receive, context: Context) -> Changes:
     """Record the receipt. Written-off units left the stock when they shipped, so they do not change it."""
+    if receipt.restocked and context.policy.setup_of(receipt.warehouse).untracked:
+        raise CommandRefused(
+            f"the stock of {receipt.warehouse} is not tracked, so nothing can be restocked there; record the goods "
+            "without restocking them, or receive them at another warehouse",
+            field="restock",
+        )
     delivery = delivery_id(view.order_id, receipt.number)
     additions = [
         (stock_stream(receipt.warehouse, sku), stocks.Receive(quantity=quantity, delivery=delivery, at=receipt.at))

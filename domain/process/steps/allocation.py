@@ -30,11 +30,12 @@ from orderwright.domain.process.steps.context import (
     request_check,
     require_placed,
 )
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream
 from orderwright.domain.values import NO_ADDRESS, Units, common_units, subtract_units
 
 
-def stock_to_allocate(view: OrderView, warehouses: Sequence[warehouse_selection.Warehouse]) -> set[str]:
+def stock_to_allocate(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams of the order's backorders, and of its unplanned SKUs at every warehouse."""
     skus = {units.sku for units in split_physical_and_digital(view.order)[0]}
     return backordered_stock(view) | {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
@@ -52,20 +53,12 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     if (due := release_date(view)) and context.now < due:
         return StepResult(again_after=due - context.now)
     demand, digital = split_physical_and_digital(order)
-    warehouses = warehouse_selection.rank_warehouses(context.warehouses, placed.country)
-    sender = _sender(placed, context.policy.sender)
-    if sender == "customer" and context.warehouses:
-        store = placed.pickup_at or context.warehouses[0].id
-        if not (warehouses := [warehouse for warehouse in context.warehouses if warehouse.id == store]):
-            return _hold_for_unknown_store(view, store, context)
-    elif demand and context.policy.warehouse_rule:
-        warehouses = context.policy.warehouse_rule(order, warehouses)
-    available = {
-        (warehouse.id, sku): context.stock[stock_stream(warehouse.id, sku)].available_to(key.order_id)
-        for warehouse in warehouses
-        for sku in {units.sku for units in demand}
-    }
-    plan = warehouse_selection.plan(demand, available, warehouses, placed.policy)
+    pickup, warehouses = _pickup_sender(placed, context), _candidates(view, demand, context)
+    if pickup == "customer" and context.warehouses and not warehouses:
+        return _hold_for_unknown_store(view, placed.pickup_at or context.warehouses[0].id, context)
+    plan = _route(view, demand, warehouses, context)
+    if plan is None:
+        return _hold_for_lack_of_warehouse(view, context)
     if not plan.parcels and not plan.missing and order.plans and plan.backorders == order.backorders:
         return _wait_for_stock(view, context)
     restored, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
@@ -82,7 +75,7 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     )
     changes = restored + on_order(after(view, restored), command)
     for assignment in assignments:
-        changes += create_parcel(view, assignment, sender if assignment.warehouse else "carrier", context)
+        changes += create_parcel(view, assignment, _setup(assignment.warehouse, pickup, context), context)
     return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
 
 
@@ -97,7 +90,8 @@ def _complete_waiting_parcels(
     for number, parcel in view.fulfillments.items():
         warehouse = parcel.created.warehouse if parcel.created else ""
         units = common_units(remaining.get(warehouse, ()), parcel.missing)
-        if units and not (parcel.stood_down or parcel.open or parcel.past_pivot()):
+        is_alike = parcel.is_untracked() == context.policy.setup_of(warehouse).untracked
+        if units and is_alike and not (parcel.stood_down or parcel.open or parcel.past_pivot()):
             remaining[warehouse] = subtract_units(remaining[warehouse], units)
             added = orders.Assignment(
                 fulfillment_id=fulfillment_id(view.order_id, number), warehouse=warehouse, units=units
@@ -105,22 +99,75 @@ def _complete_waiting_parcels(
             extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
             restore = fulfillments.Record(event=fulfillments.UnitsRestored(units=units, at=context.now))
             changes += on_order(after(view, changes), extend) + on_fulfillment(view, number, restore)
-            changes += _allocate_stock(view, added, context, additional=True)
+            changes += () if parcel.is_untracked() else _allocate_stock(view, added, context, additional=True)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
 
 
-def _sender(placed: orders.OrderPlaced, configured: fulfillments.Sender) -> fulfillments.Sender:
-    """Return who dispatches the order. A warehouse service gets pickups that have an address and name no store."""
+def _pickup_sender(placed: orders.OrderPlaced, context: Context) -> fulfillments.Sender | None:
+    """Return who prepares a pickup. The default warehouse service gets those that have an address and name no store."""
     if placed.service is not orders.Service.PICK_UP:
-        return configured
-    by_service = configured == "service" and not placed.pickup_at and placed.country != NO_ADDRESS.country
+        return None
+    policy = context.policy
+    has_service = policy.sender == "service" and any(not policy.setup_of(w.id).own_service for w in context.warehouses)
+    by_service = has_service and not placed.pickup_at and placed.country != NO_ADDRESS.country
     return "service_pickup" if by_service else "customer"
+
+
+def _candidates(view: OrderView, demand: Sequence[Units], context: Context) -> list[Warehouse]:
+    """Return the warehouses that may ship the order, most preferred first. A store is staffed by the shop."""
+    placed, policy = require_placed(view), context.policy
+    pickup = _pickup_sender(placed, context)
+    if pickup == "customer":
+        stores = [warehouse for warehouse in context.warehouses if not policy.setup_of(warehouse.id).is_external()]
+        return [store for store in stores if store.id == placed.pickup_at] if placed.pickup_at else stores[:1]
+    warehouses = warehouse_selection.rank_warehouses(context.warehouses, placed.country)
+    if pickup:
+        warehouses = [warehouse for warehouse in warehouses if not policy.setup_of(warehouse.id).own_service]
+    return policy.warehouse_rule(view.order, warehouses) if demand and policy.warehouse_rule else warehouses
+
+
+def _route(
+    view: OrderView, demand: Sequence[Units], warehouses: Sequence[Warehouse], context: Context
+) -> warehouse_selection.Plan | None:
+    """Plan the units. Return None if only an excluded warehouse has some, or if none could ever receive them."""
+    available, required, excluded = {}, by_sku(demand), view.order.excluded
+    setups = {warehouse.id: context.policy.setup_of(warehouse.id) for warehouse in warehouses}
+    for warehouse, setup in setups.items():
+        for sku, quantity in required.items():
+            if setup.untracked:
+                available[warehouse, sku] = quantity if sku in setup.skus else 0
+            else:
+                available[warehouse, sku] = context.stock[stock_stream(warehouse, sku)].available_to(view.order_id)
+    if excluded:
+        with_excluded = shippable_units(demand, available, warehouses)
+        available = {key: units for key, units in available.items() if {key, (key[0], "")}.isdisjoint(excluded)}
+        if shippable_units(demand, available, warehouses) < with_excluded:
+            return None
+    tracked = next((warehouse for warehouse, setup in setups.items() if not setup.untracked), "")
+    plan = warehouse_selection.plan(demand, available, warehouses, require_placed(view).policy, tracked)
+    return None if plan.backorders and not tracked else plan
+
+
+def _setup(warehouse: str, pickup: fulfillments.Sender | None, context: Context) -> WarehouseSetup:
+    if not warehouse:
+        return WarehouseSetup()  # digital goods
+    setup = context.policy.setup_of(warehouse)
+    return replace(setup, sender=pickup, buys_label=False) if pickup else setup
 
 
 def _hold_for_unknown_store(view: OrderView, store: str, context: Context) -> StepResult:
     note = f"the pickup store {store} is not in the warehouses setting; add it and release the order, or cancel it"
+    if context.policy.setup_of(store).is_external():
+        note = f"warehouse {store} has its own warehouse service, so it is no pickup store; cancel the order"
     hold = orders.PlaceHold(reason=orders.HoldReason.OTHER, note=note, by="warehouse", at=context.now)
     return StepResult(changes=on_order(view, hold))
+
+
+def _hold_for_lack_of_warehouse(view: OrderView, context: Context) -> StepResult:
+    hold = orders.PlaceHold(reason=orders.HoldReason.NO_WAREHOUSE, note="", by="warehouse", at=context.now)
+    changes = on_order(view, hold)
+    paused = _pause_backorders(after(view, changes), context).changes if view.order.waits() else ()
+    return StepResult(changes=changes + paused)
 
 
 def _pause_backorders(view: OrderView, context: Context) -> StepResult:
@@ -158,23 +205,15 @@ def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
 def create_parcel(
     view: OrderView,
     assignment: orders.Assignment,
-    sender: fulfillments.Sender,
+    setup: WarehouseSetup,
     context: Context,
     *,
     ahead_of_queue: bool = False,
 ) -> Changes:
     """Create a fulfillment and allocate its stock. For `ahead_of_queue`, see `stocks.Allocate`."""
     number = fulfillment_number(assignment.fulfillment_id)
-    create = fulfillments.Create(
-        fulfillment_id=assignment.fulfillment_id,
-        order_id=view.order_id,
-        warehouse=assignment.warehouse,
-        units=assignment.units,
-        at=context.now,
-        sender=sender,
-    )
-    changes = on_fulfillment(view, number, create)
-    if not assignment.warehouse:
+    changes = on_fulfillment(view, number, setup.create(view.order_id, assignment, context.now))
+    if not assignment.warehouse or setup.untracked:
         return changes
     return changes + _allocate_stock(view, assignment, context, ahead_of_queue=ahead_of_queue)
 

@@ -51,14 +51,14 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     `units` is everything that left, which includes the planned contents. It defaults to the parcel's latest contents.
     """
     parcel = require_parcel(view, number)
-    if parcel.is_pickup() and tracking == pickup_reference(view, number):
+    if not parcel.needs_label() and tracking == pickup_reference(view, number):
         tracking = ""  # the warehouse service repeated the value from the request
     unplanned = _unplanned_units(parcel, units)
     report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now, unplanned=unplanned)
     changes = on_fulfillment(view, number, report)
     if not (parcel.has_left() or parcel.stood_down):
         changes += _ship_allocated(view, number, by, context)
-    if unplanned:
+    if unplanned and not parcel.is_untracked():
         changes += _deduct_unplanned(view, number, unplanned, by, context)
     if not parcel.checks or not (changes or units):
         return changes
@@ -80,7 +80,7 @@ def is_held_for_unknown_contents(view: OrderView) -> bool:
 
 
 def pickup_reference(view: OrderView, number: int) -> str:
-    """Return the substitute for a store pickup's tracking number, which warehouse services require."""
+    """Return the substitute for the tracking number of a parcel without a label, which services require."""
     return f"{decode_id(view.order_id)}-{number}"
 
 

@@ -55,7 +55,7 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if not parcel.open and (deferral := defer_until_payable(view, context)) is not None:
         return deferral
     due = context.now + context.policy.pick_within
-    start = fulfillments.StartPick(due=due, at=context.now)
+    start = fulfillments.StartPick(due=due, at=context.now, address=view.order.address)
     if parcel.created and parcel.created.sender in {"person", "customer"}:
         return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordPick(at=context.now)))
     changes = on_fulfillment(view, key.part, start)
@@ -63,11 +63,13 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
         key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=fulfillment_id(key.order_id, key.part),
         warehouse=parcel.created.warehouse if parcel.created else "",
-        person=(*view.order.former_people, placed.person)[parcel.address],
+        person=(*view.order.former_people, placed.person)[after(view, changes).fulfillments[key.part].address],
         units=parcel.units,
         service=placed.service,
         tracking=parcel.tracking or pickup_reference(view, key.part),
         due=due if changes else parcel.due or due,
+        buy_label=parcel.buys_label(),
+        service_name=parcel.service_name(),
     )
     return external_call(changes, request, parcel.open_since, context)
 
@@ -81,11 +83,33 @@ def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, contex
             rejected = fulfillments.RecordPick(refused="short", at=context.now)
             return StepResult(changes=_apply_reported_shortage(view, key.part, missing, rejected, context))
         case outside.Refused(code=code):
-            rejected = fulfillments.RecordPick(refused=code, at=context.now)
+            rejection = on_fulfillment(view, key.part, fulfillments.RecordPick(refused=code, at=context.now))
+            if rejection and _can_route_again(view, key.part, context):
+                return StepResult(changes=rejection + _route_again(after(view, rejection), key.part, context))
             hold = PlaceHold(reason=HoldReason.OTHER, note=f"pick refused ({code})", by=WAREHOUSE, at=context.now)
-            return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
+            return StepResult(changes=with_hold(view, rejection, hold))
         case _:
             raise unexpected_response(key, response)
+
+
+def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
+    """Return whether a refused parcel could go to another service. A pickup stays where the customer expects it."""
+    parcel, setups = view.fulfillments[number], context.policy.warehouse_setups.values()
+    has_own_services = parcel.service_name() or any(setup.own_service for setup in setups)
+    origin = parcel.created.warehouse if parcel.created else ""
+    has_other = any(warehouse.id != origin for warehouse in context.warehouses)
+    return bool(has_own_services) and has_other and not (parcel.is_pickup() or view.order.is_ending())
+
+
+def _route_again(view: OrderView, number: int, context: Context) -> Changes:
+    """Cancel a refused parcel, so that the order allocates its units without that warehouse and refunds its label."""
+    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now, excludes="warehouse")
+    return (
+        on_fulfillment(view, number, fulfillments.StandDown(reason="refused", at=context.now))
+        + on_order(view, reduce)
+        + release(parcel.created.warehouse if parcel.created else "", parcel_id, parcel.units, context)
+    )
 
 
 def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -94,7 +118,7 @@ def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if expires_too_soon(view, context) and (changes := on_payment(view, payments.RecordExpiring(at=context.now))):
         return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
     if parcel.pick:
-        return StepResult(request=outside.FollowPick(reference=parcel.pick))
+        return StepResult(request=outside.FollowPick(reference=parcel.pick, service_name=parcel.service_name()))
     return StepResult(again_after=LIST_RECHECK)
 
 
@@ -130,7 +154,9 @@ def begin_stand_down(view: OrderView, key: JobKey, context: Context) -> StepResu
     if not parcel.pick:
         return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordStandDown(at=context.now)))
     changes = on_fulfillment(view, key.part, start)
-    request = outside.StandDownPick(key=idempotency_key(changes, parcel.open_key), reference=parcel.pick)
+    request = outside.StandDownPick(
+        key=idempotency_key(changes, parcel.open_key), reference=parcel.pick, service_name=parcel.service_name()
+    )
     return external_call(changes, request, parcel.open_since if parcel.open else None, context)
 
 
@@ -148,7 +174,8 @@ def conclude_stand_down(view: OrderView, key: JobKey, response: outside.Answer, 
 def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
     """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
 
-    An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off.
+    An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off. If the
+    stock is not tracked, the order avoids the SKU at this warehouse instead.
     """
     parcel = require_parcel(view, number)
     missing = units_in(parcel.units, missing)
@@ -156,7 +183,10 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     warehouse = parcel.created.warehouse if parcel.created else ""
     report = fulfillments.ReportShortPick(units=missing, cause=SHORT_PICK, by=by, at=context.now)
     changes = on_fulfillment(view, number, report)
-    changes += on_order(view, orders.ReduceAssignment(fulfillment_id=parcel_id, units=missing, at=context.now))
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=missing, at=context.now)
+    if parcel.is_untracked():
+        return changes + on_order(view, replace(reduce, excludes="skus"))
+    changes += on_order(view, reduce)
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):
         stream = stock_stream(warehouse, sku)

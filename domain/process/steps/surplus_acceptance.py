@@ -14,6 +14,7 @@ from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.allocation import end_plans
 from orderwright.domain.process.steps.context import Changes, Context, after, on_fulfillment, on_order, on_payment
 from orderwright.domain.process.surplus import cancelled_surplus, owed_surplus
+from orderwright.domain.process.warehouse_selection import WarehouseSetup
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units
 
@@ -68,14 +69,7 @@ def accept_units(
     )
     extend = orders.ExtendAssignment(added=added, was_cancelled=was_cancelled, handed_over=view.handed_over(), at=now)
     changes = on_order(view, extend)
-    create = fulfillments.Create(
-        fulfillment_id=added.fulfillment_id,
-        order_id=view.order_id,
-        warehouse=created.warehouse,
-        units=units,
-        at=now,
-        sender=created.sender,
-    )
+    create = WarehouseSetup.of(created).create(view.order_id, added, now)
     accepted = fulfillments.ShipmentAccepted(
         units=units, source=source, tracking=report.tracking, carrier=report.carrier, left_at=report.at, at=now
     )

@@ -30,7 +30,7 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
     settings = context.settings
     if settings.easypost_api_key is None:
         raise Misconfigured("`carrier_service` is set to `easypost`, but the `easypost_api_key` setting is missing")
-    if not settings.warehouse_service:
+    if "" in settings.warehouse_services:
         raise Misconfigured(
             "`warehouse_service` is required with EasyPost, which only sells labels. Set `warehouse_service` to "
             '"manual" if your staff ships the parcels, or to the URL of your warehouse\'s service'
@@ -60,7 +60,11 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
 
 def _check_sender_addresses(context: AdapterContext) -> str | None:
     settings = context.settings
-    missing = [warehouse.id for warehouse in settings.warehouses if warehouse.id not in settings.ship_from]
+    missing = [
+        warehouse.id
+        for warehouse in settings.warehouses
+        if warehouse.id not in settings.ship_from and not warehouse.buys_labels
+    ]
     return f"ship_from has no address for warehouse {', '.join(missing)}" if missing else None
 
 

@@ -13,10 +13,15 @@ FROM (
 ORDER BY p.since LIMIT 1
 
 -- name: controls
-SELECT DISTINCT ON (e.type) e.type, e.data ->> 'key'
+-- The second column is the warehouse of a pick that went to the warehouse's own service.
+SELECT DISTINCT ON (e.type, c.data ->> 'warehouse') e.type, c.data ->> 'warehouse', e.data ->> 'key'
 FROM (SELECT * FROM events WHERE position <= %(head)s ORDER BY position DESC LIMIT %(events)s) e
+LEFT JOIN LATERAL (
+    SELECT f.data FROM events f
+    WHERE e.type = 'PickAccepted' AND f.stream = e.stream AND f.version = 1 AND f.data ->> 'own_service' = 'true'
+    LIMIT 1) c ON true
 WHERE e.type IN ('Authorized', 'PickAccepted') AND e.data ->> 'reference' <> '' OR e.type = 'LabelPurchased'
-ORDER BY e.type, e.position DESC
+ORDER BY e.type, c.data ->> 'warehouse', e.position DESC
 
 -- name: unchecked_calls
 SELECT c.order_id, c.key, c.operation, c.reference, c.amount, c.currency, c.at

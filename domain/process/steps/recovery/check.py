@@ -25,7 +25,7 @@ from orderwright.domain.process.steps.recovery import money
 from orderwright.domain.process.steps.recovery.draft import Call, Draft
 from orderwright.domain.process.steps.recovery.goods import plan_for_a_report, record_charged_surplus, record_goods
 from orderwright.domain.process.steps.recovery.request import unrecorded
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
 
 SERVICE_NAMES = {"payment": "payment gateway", "carrier": "carrier", "warehouse": "warehouse service"}
@@ -46,7 +46,7 @@ def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, con
         return StepResult()  # `orderwright recover` has checked the order in the meantime
     if response.unverifiable and not (context.restore and context.restore.confirmed):
         raise Poison(
-            f"the database was restored or unavailable for so long that the {SERVICE_NAMES[response.unverifiable[0]]} "
+            f"the database was restored or unavailable for so long that the {_describe(response.unverifiable[0])} "
             "no longer reports its requests: run `orderwright recover`"
         )
     return StepResult(changes=record_lost_calls(view, response, context))
@@ -125,9 +125,13 @@ def _unverifiable(view: OrderView, response: outside.LostCalls, context: Context
     may_have_shipped = view.has_unshipped_goods() and _was_ready_to_ship(view, context)
     for service in response.unverifiable:
         if _can_repeat_a_call(view) if service == "payment" else may_have_shipped:
-            yield f"the {SERVICE_NAMES[service]} no longer reports its requests since the backup"
+            yield f"the {_describe(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
         yield "staff may have shipped the goods after the backup, which no provider would show"
+
+
+def _describe(service: str) -> str:
+    return SERVICE_NAMES.get(service) or f"service of warehouse {service.partition(':')[2]}"
 
 
 def _can_repeat_a_call(view: OrderView) -> bool:
@@ -146,13 +150,18 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     placed, payment = require_placed(view), view.payment
     parcels = [parcel for parcel in view.fulfillments.values() if not (parcel.handed_over or parcel.stood_down)]
     is_pickup = placed.service is Service.PICK_UP and not any(parcel.pick for parcel in parcels)
-    if not (is_pickup or context.policy.sender == "person"):
+    setups = [WarehouseSetup.of(parcel.created) for parcel in parcels if parcel.created]
+    if view.order.to_plan():
+        setups += [context.policy.setup_of(warehouse.id) for warehouse in context.warehouses]
+    by_staff = [setup for setup in setups if setup.sender == "person"]
+    if not (is_pickup or by_staff):
         return False
     # With a single capture, the order waits for its last parcel before it captures.
     defers_capture = payment.one_capture and payment.one_use and len(parcels) + bool(view.order.to_plan()) > 1
     if outstanding_value(view).amount and not (payment.taken or defers_capture):
         return False
-    return is_pickup or response.manual_labels or any(parcel.tracking for parcel in parcels)
+    needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
+    return needs_no_label or response.manual_labels or any(parcel.tracking for parcel in parcels)
 
 
 def _unsent_refunds(view: OrderView) -> Iterator[LocalJobKey]:

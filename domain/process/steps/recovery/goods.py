@@ -47,7 +47,7 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     doubt = ""
     for number in sorted({*paid, *response.shipped, *(call.job.part for call in calls)}):
-        if doubt := _plan(trial, number):
+        if doubt := _plan(trial, number) or _other_warehouse(trial, number, response):
             break
         _record_parcel(trial, number, response.shipped.get(number), paid=number in paid)
     if not (doubt := doubt or next(_unconfirmed_contents(draft, trial, response), "")):
@@ -98,7 +98,7 @@ def plan_for_a_report(draft: Draft) -> None:
 def record_shipment(view: OrderView, number: int, context: Context, tracking: str = "", carrier: str = "") -> Changes:
     """Record that a parcel has shipped. Without a tracking number, it counts as delivered after the usual time."""
     parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
-    if tracking or parcel.tracking or parcel.is_pickup():
+    if tracking or parcel.tracking or not parcel.needs_label():
         return departures.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
     handed_over = fulfillments.HandedOver(key=f"{parcel_id}:shipped", scan_id="", at=context.now)
     deductions = ((stream, ConfirmShipped(fulfillment_id=parcel_id)) for stream in sorted(parcel_stock(view, number)))
@@ -117,6 +117,15 @@ def _plan(draft: Draft, number: int) -> str:
     if number not in draft.view.fulfillments:
         return f"the restored stock does not produce parcel {number}; a stock delivery may have been lost"
     return ""
+
+
+def _other_warehouse(draft: Draft, number: int, response: outside.LostCalls) -> str:
+    """Return a doubt if the parcel is now planned for another service than the one that received it, or ""."""
+    names = response.picked_by.get(number, ())
+    if not names or draft.view.fulfillments[number].service_name() in names:
+        return ""
+    service = f"warehouse {names[0]}" if names[0] else "the default warehouse service"
+    return f"parcel {number} was sent to {service}, but the restored order assigns it to another warehouse"
 
 
 def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, *, paid: bool) -> None:
@@ -144,10 +153,12 @@ def _next_call(draft: Draft, number: int) -> Call | None:
     if parcel.picking and parcel.pick:
         return draft.take(Step.STAND_DOWN, number)
     was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
-    if parcel.tracking and was_cancelled and (pick := draft.take(Step.PICK, number)):
-        return pick  # a pick is cancelled before its label is refunded
+    picks = [call.answer for call in draft.of_step(Step.PICK, number)]
+    was_refused = len(picks) == 1 and isinstance(picks[0], outside.Refused) and not draft.of_step(Step.LABEL, number)
+    if parcel.tracking and (was_cancelled or was_refused) and (pick := draft.take(Step.PICK, number)):
+        return pick  # a pick is cancelled or refused before its label is refunded
     label_call = draft.take(Step.REFUND_LABEL if parcel.tracking else Step.LABEL, number)
-    if label_call or not (parcel.tracking or parcel.is_pickup()):
+    if label_call or not (parcel.tracking or not parcel.needs_label()):
         return label_call
     return draft.take(Step.PICK, number) or draft.take(Step.HAND_OVER, number)
 
@@ -160,8 +171,9 @@ def _started(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
         case Step.REFUND_LABEL:
             return fulfillments.LabelRefundStarted(key=key, ordinal=ordinal, at=now)
         case Step.PICK:
+            address = draft.view.order.address if draft.view.fulfillments[call.job.part].buys_label() else 0
             return fulfillments.PickStarted(
-                key=key, ordinal=ordinal, due=now + draft.context.policy.pick_within, at=now
+                key=key, ordinal=ordinal, due=now + draft.context.policy.pick_within, at=now, address=address
             )
         case Step.STAND_DOWN:
             return fulfillments.StandDownStarted(key=key, ordinal=ordinal, at=now)

@@ -47,13 +47,19 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
         captured=tuple(dict.fromkeys([*(key for key, amount in captures.items() if amount.amount), *prepaid])),
         refund_ordinals=(*unsent, payment.refund_runs + 1),
         parcels=tuple(
-            outside.ParcelToCheck(number=number, tracking=(parcel.followed and parcel.tracking) or "", pick=parcel.pick)
+            outside.ParcelToCheck(
+                number=number,
+                tracking=(parcel.followed and parcel.tracking) or "",
+                pick=parcel.pick,
+                service_name=parcel.service_name(),
+            )
             for number, parcel in parcels.items()
             if not parcel.handed_over
         ),
         next_parcel=max(view.fulfillments, default=0) + 1 if view.has_unshipped_goods() else 0,
         next_return=len(view.returns.by_number) + 1 if view.handed_over() else 0,
-        sender=policy.sender,
+        sender=next(sender for sender in ("carrier", "person", policy.sender) if sender in policy.senders()),
+        staff_buy_labels=any(item.sender == "person" and item.buys_label for item in policy.warehouse_setups.values()),
         read_payments=policy.sync_payments,
         lost_period=None if restore.confirmed else (restore.since, restore.at),
         listed=restore.listed.get(view.order_id, ()),
