@@ -14,9 +14,9 @@ from typing import Literal, Protocol
 
 from msgspec import Struct
 
+from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.personal import Note, Person, Sealed, require_decrypted
-from orderwright.domain.planned_step import PlannedStep
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs
 from orderwright.domain.values import Money, Units
 

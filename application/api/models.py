@@ -5,11 +5,12 @@ Responses contain each ID exactly as the caller submitted it. Amounts are in min
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
+from orderwright.application.custom_steps.queries import OrderStep
+from orderwright.application.customer import Customer
 from orderwright.application.returns.queries import ReturnEntry
-from orderwright.domain.personal import Person
-from orderwright.domain.values import Address, Units
+from orderwright.domain.values import Units
 
 # Give every new field a default, so that a client can read the responses of an older server.
 # Order and parcel statuses are strings rather than enums, so that a newer server can add statuses.
@@ -75,57 +76,6 @@ class Hold:
     """The text that the hold rule returned, if it placed the hold."""
     placed_at: datetime
     until: datetime | None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
-class Customer:
-    """The personal data of an order. Its `repr` shows no fields, which keeps them out of logs."""
-
-    customer_id: str | None
-    email: str | None
-    phone: str | None
-    ship_to: Address | None
-    bill_to: Address | None
-    note: str
-    gift_message: str
-    line_texts: dict[int, str]
-    """Personalization, such as an engraving, by line number."""
-    fields: dict[str, str]
-
-
-def customer_of(person: Person) -> Customer:
-    """Return the public form of decrypted personal data."""
-    return Customer(
-        customer_id=person.customer_id or None,
-        email=person.email or None,
-        phone=person.phone or None,
-        ship_to=person.ship_to if person.ship_to.street else None,
-        bill_to=person.bill_to,
-        note=person.note,
-        gift_message=person.gift_message,
-        line_texts=dict(person.line_texts),
-        fields=dict(person.fields),
-    )
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OrderStep:
-    """The state of one custom step, for the whole order or for one parcel."""
-
-    order_id: str
-    name: str
-    before: str
-    parcel: int | None
-    status: str
-    """`planned`, `running`, `waiting`, `done`, `skipped`, `refused`, `timed_out`, `undoing` or `cancelled`."""
-    key: str | None
-    """The idempotency key that the step's code received. None until the step starts."""
-    started_at: datetime | None
-    deadline: datetime | None
-    reason: str | None
-    """Why the step was refused. A reason from `CompleteStep` is shown only with personal data."""
-    data: dict[str, Any] | None = field(repr=False)
-    """What the step returned. None unless the caller asked for personal data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,8 +3,9 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from orderwright.application.api.models import Hold, Order, OrderLine, Parcel, customer_of
+from orderwright.application.api.models import Hold, Order, OrderLine, Parcel
 from orderwright.application.custom_steps.queries import order_steps
+from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent

@@ -7,12 +7,12 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.commands.result import TooLate
 from orderwright.application.commands.validation import positive, required_note
 from orderwright.application.custom_steps.definition import encode_data
+from orderwright.domain.custom_steps.events import CustomStepSignaled, CustomStepWithdrawn
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import signals
-from orderwright.domain.process.custom_steps.events import CustomStepSignaled, CustomStepWithdrawn
 from orderwright.domain.process.steps.context import Changes
 from orderwright.domain.process.steps.custom_steps import record
 

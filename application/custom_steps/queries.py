@@ -2,11 +2,12 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 import msgspec
 
-from orderwright.application.api.models import OrderStep
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import EventReader
@@ -19,6 +20,26 @@ PAGE_SIZE = 200
 
 OrdersWithSteps = Callable[[str, int], Sequence[str]]
 """Given (after, limit), returns the IDs of the open orders that have custom steps, in ascending order."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderStep:
+    """The state of one custom step, for the whole order or for one parcel."""
+
+    order_id: str
+    name: str
+    before: str
+    parcel: int | None
+    status: str
+    """`planned`, `running`, `waiting`, `done`, `skipped`, `refused`, `timed_out`, `undoing` or `cancelled`."""
+    key: str | None
+    """The idempotency key that the step's code received. None until the step starts."""
+    started_at: datetime | None
+    deadline: datetime | None
+    reason: str | None
+    """Why the step was refused. A reason from `CompleteStep` is shown only with personal data."""
+    data: dict[str, Any] | None = field(repr=False)
+    """What the step returned. None unless the caller asked for personal data."""
 
 
 def order_steps(view: OrderView, keys: Decryptor | None = None) -> tuple[OrderStep, ...]:

@@ -16,8 +16,8 @@ from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
+from orderwright.domain.custom_steps import events as custom_steps
 from orderwright.domain.process import StepSucceeded
-from orderwright.domain.process.custom_steps import events as custom_steps
 from orderwright.domain.process.order_problems import Item, order_items
 
 ROUTINE_EVENTS = frozenset(

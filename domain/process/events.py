@@ -8,11 +8,11 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Literal
 
+from orderwright.domain.custom_steps.events import CustomStepEvent
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
-from orderwright.domain.process.custom_steps.events import CustomStepEvent
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.values import Money, Units
 

@@ -11,10 +11,10 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import returns
+from orderwright.domain.custom_steps import state as step_state
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
-from orderwright.domain.process.custom_steps import state as step_state
 from orderwright.domain.process.events import (
     AttentionDismissed,
     Debt,

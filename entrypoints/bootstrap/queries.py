@@ -12,7 +12,7 @@ from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
-    from orderwright.application.api.models import OrderStep
+    from orderwright.application.custom_steps.queries import OrderStep
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.doctor.stalled_allocation import Stall
     from orderwright.application.ports.encryption import KeyStore

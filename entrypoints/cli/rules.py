@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
 
 if TYPE_CHECKING:
-    from orderwright.application.queries.rule_preview import OrderPreview
+    from orderwright.application.reports.rule_preview import OrderPreview
 
 app = group("rules", "Try your hold rule and custom steps on past orders.")
 
@@ -44,8 +44,8 @@ def preview(
     """
     from orderwright.application.business_rules import HoldRule, check_rule
     from orderwright.application.custom_steps.definition import load_steps
-    from orderwright.application.queries.rule_preview import RulePreview
     from orderwright.application.reports.period import Period
+    from orderwright.application.reports.rule_preview import RulePreview
 
     try:
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))

@@ -12,10 +12,10 @@ from orderwright.application.custom_steps.definition import CustomStep, StepResu
 from orderwright.application.custom_steps.functions import call_function, select_steps
 from orderwright.application.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.diagnostics.failpoints import reach
+from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.domain.outside import CallCustomStep, CustomStepResult, StepSubject
 from orderwright.domain.personal import Person, Sealed, require_decrypted
-from orderwright.domain.planned_step import PlannedStep
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool

@@ -1,6 +1,16 @@
 """Public exports of all event classes and related types, for use in your own event handlers."""
 
 from orderwright.application.feed.envelope import Envelope
+from orderwright.domain.custom_steps.events import (
+    CustomStepReturned,
+    CustomStepSignaled,
+    CustomStepsPlanned,
+    CustomStepStarted,
+    CustomStepTimedOut,
+    CustomStepUndone,
+    CustomStepWithdrawn,
+)
+from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.dead_letter_events import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried
 from orderwright.domain.event import Event
 from orderwright.domain.fulfillment.events import (
@@ -100,16 +110,6 @@ from orderwright.domain.payment.events import (
     VoidStarted,
 )
 from orderwright.domain.personal import Sealed
-from orderwright.domain.planned_step import PlannedStep
-from orderwright.domain.process.custom_steps.events import (
-    CustomStepReturned,
-    CustomStepSignaled,
-    CustomStepsPlanned,
-    CustomStepStarted,
-    CustomStepTimedOut,
-    CustomStepUndone,
-    CustomStepWithdrawn,
-)
 from orderwright.domain.process.events import (
     AttentionDismissed,
     MoneyOwedSettled,

@@ -1,18 +1,18 @@
 """The results that `Client` returns."""
 
 from orderwright.application.api.models import (
-    Customer,
     DeadLetter,
     Document,
     Hold,
     Order,
     OrderLine,
-    OrderStep,
     Page,
     Parcel,
     Stock,
     StockLevel,
 )
+from orderwright.application.custom_steps.queries import OrderStep
+from orderwright.application.customer import Customer
 from orderwright.application.returns.queries import ReturnEntry, ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch, SkippedParcel
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import NamedTuple, get_args
 
-from orderwright.domain.planned_step import PlannedStep, Point
-from orderwright.domain.process.custom_steps.events import WithdrawalCause
-from orderwright.domain.process.custom_steps.state import Run
+from orderwright.domain.custom_steps.events import WithdrawalCause
+from orderwright.domain.custom_steps.planned_step import PlannedStep, Point
+from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id

@@ -8,9 +8,7 @@ from datetime import timedelta
 
 from orderwright.domain import order as orders
 from orderwright.domain import outside
-from orderwright.domain.planned_step import PlannedStep
-from orderwright.domain.process.custom_steps import progress
-from orderwright.domain.process.custom_steps.events import (
+from orderwright.domain.custom_steps.events import (
     CustomStepEvent,
     CustomStepReturned,
     CustomStepsPlanned,
@@ -20,6 +18,8 @@ from orderwright.domain.process.custom_steps.events import (
     CustomStepWithdrawn,
     WithdrawalCause,
 )
+from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import POINTS, Task
 from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.jobs import JobKey

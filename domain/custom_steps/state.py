@@ -6,9 +6,7 @@ from typing import Literal, assert_never
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from orderwright.domain.personal import Note
-from orderwright.domain.planned_step import PlannedStep
-from orderwright.domain.process.custom_steps.events import (
+from orderwright.domain.custom_steps.events import (
     CustomStepEvent,
     CustomStepReturned,
     CustomStepSignaled,
@@ -19,6 +17,8 @@ from orderwright.domain.process.custom_steps.events import (
     CustomStepWithdrawn,
     RunEvent,
 )
+from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.personal import Note
 
 Status = Literal["planned", "running", "waiting", "done", "skipped", "refused", "timed_out", "undoing", "cancelled"]
 

@@ -3,10 +3,10 @@
 from datetime import datetime
 from typing import Literal
 
+from orderwright.domain.custom_steps.planned_step import PlannedStep, TimeoutAction
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.personal import Note
-from orderwright.domain.planned_step import PlannedStep, TimeoutAction
 from orderwright.domain.values import Units
 
 WithdrawalCause = Literal["cancelled", "changed", "retried"]
