@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address
 
@@ -22,7 +23,7 @@ class Customer:
     fields: dict[str, str]
 
 
-def customer_of(person: Person) -> Customer:
+def customer_of(person: Person, placed: OrderPlaced) -> Customer:
     """Return the public form of decrypted personal data."""
     return Customer(
         customer_id=person.customer_id or None,
@@ -32,6 +33,6 @@ def customer_of(person: Person) -> Customer:
         bill_to=person.bill_to,
         note=person.note,
         gift_message=person.gift_message,
-        line_texts=dict(person.line_texts),
+        line_texts=placed.line_texts(person),
         fields=dict(person.fields),
     )

@@ -57,6 +57,9 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     the order-level discount.
 
     `weight_g` is the weight of all units. A `digital` line is not shipped. `line_id` is the shop's own ID of the line.
+
+    `edit` is the number of the edit that appended the line. For a swap, `replaces` is the submitted line that it stands
+    for, whose personalization it keeps.
     """
 
     number: int
@@ -70,6 +73,8 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     weight_g: int = 0
     digital: bool = False
     line_id: str = ""
+    edit: int = 0
+    replaces: int = 0
 
 
 class Units(Struct, frozen=True, kw_only=True, gc=False):

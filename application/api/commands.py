@@ -15,6 +15,7 @@ from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address
 
@@ -62,6 +63,8 @@ _Integer = Annotated[int, Meta(ge=-MAX_INTEGER, le=MAX_INTEGER)]
 _JSON_TYPES: Mapping[Any, Any] = {
     int: _Integer,
     Address: NewAddress,
+    Sequence[Swap]: tuple[Swap, ...],
+    Sequence[NewLine]: tuple[NewLine, ...],
     Sequence[CustomsEntry]: tuple[NewCustomsEntry, ...],
 }
 _JSON_TYPES = {**_JSON_TYPES, **{kind | None: json | None for kind, json in _JSON_TYPES.items()}}

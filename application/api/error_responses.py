@@ -5,7 +5,7 @@ from http import HTTPStatus
 from msgspec import Struct
 
 from orderwright.application.api.submission import OrderConflict
-from orderwright.application.commands.result import KeyConflict
+from orderwright.application.commands.result import KeyConflict, OrderChanged
 from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain import errors
 
@@ -16,6 +16,7 @@ _TYPES: dict[str, tuple[type[errors.OrderwrightError], int]] = {  # subclasses c
     "permission-denied": (errors.PermissionDenied, 403),
     "not-found": (errors.NotFound, 404),
     "order-conflict": (OrderConflict, 409),
+    "order-changed": (OrderChanged, 409),
     "idempotency-key-reused": (KeyConflict, 422),
     "invalid-request": (Refusal, 422),
     "command-refused": (errors.CommandRefused, 422),

@@ -79,6 +79,20 @@ class Hold:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class OrderEdit:
+    """An edit of an order, and its outcome."""
+
+    number: int
+    status: str
+    """`pending`, `applied` or `refused`."""
+    reason: str | None
+    """Why the edit was refused: `too_late`, `payment_failed` or `payment_changed`."""
+    removed: tuple[Units, ...]
+    added: tuple[Units, ...]
+    requested_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
     """The current state of an order. Amounts are in minor units of `currency`."""
 
@@ -119,6 +133,10 @@ class Order:
     tags: tuple[str, ...] = ()
     steps: tuple[OrderStep, ...] = ()
     """The custom steps. One before `dispatch` appears once for each parcel, when that parcel exists."""
+    edits: tuple[OrderEdit, ...] = ()
+    """An applied edit counts its removed units as `cancelled`, appends its lines, and changes `total`."""
+    revision: int = 0
+    """Grows when the goods or the address change or a parcel leaves. Pass it to `EditOrder` to detect a conflict."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from orderwright.application.api.models import Hold, Order, OrderLine, Parcel
+from orderwright.application.api.models import Hold, Order, OrderEdit, OrderLine, Parcel
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
@@ -13,7 +13,9 @@ from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.edits import revision
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.manual_responses import MANUAL
@@ -55,8 +57,10 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         placed_at=summary.placed_at,
         updated_at=summary.updated_at,
         position=summary.position,
-        customer=customer_of(person) if person else None,
+        customer=customer_of(person, placed) if person else None,
         steps=order_steps(view, keys),
+        edits=tuple(map(_edit, view.order.edits)),
+        revision=revision(view),
         hold_details=tuple(
             Hold(
                 name=name,
@@ -68,6 +72,18 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
             for name, hold in view.order.holds.items()
         ),
         tags=placed.tags,
+    )
+
+
+def _edit(edit: Edit) -> OrderEdit:
+    request = edit.request
+    return OrderEdit(
+        number=request.number,
+        status=edit.status,
+        reason=edit.refusal.reason if edit.refusal else None,
+        removed=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in request.units),
+        added=tuple(Units(line=item.number, sku=decode_id(item.sku), quantity=item.quantity) for item in request.lines),
+        requested_at=request.at,
     )
 
 

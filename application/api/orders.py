@@ -18,6 +18,7 @@ from orderwright.application.api.operation import Id, Number, Operation, stored_
 from orderwright.application.api.order_response import ORDER_STATUSES, build_order
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.payments import (
@@ -125,4 +126,5 @@ COMMANDS = (
     command_operation(ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
     command_operation(CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
     command_operation(SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
+    command_operation(EditOrder, "/orders/{order_id}/edit", Scope.ORDERS),
 )

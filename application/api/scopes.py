@@ -15,5 +15,10 @@ class Scope(StrEnum):
     PERSONAL_DATA = "personal-data"
 
 
-ARGUMENT_SCOPES = {"personal_data": Scope.PERSONAL_DATA, "resolution": Scope.PAYMENTS}
+ARGUMENT_SCOPES = {
+    "personal_data": Scope.PERSONAL_DATA,
+    "resolution": Scope.PAYMENTS,
+    "payment": Scope.PAYMENTS,
+    "paid_by": Scope.PAYMENTS,
+}
 """The arguments that require an extra scope. `resolution` does because it can refund money or ship a replacement."""

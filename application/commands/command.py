@@ -103,6 +103,10 @@ class OrderCommand(ABC):
         """Return the stock streams that `decide` needs locked."""
         return set()
 
+    def skus_to_read(self) -> set[str]:
+        """Return the encoded SKUs whose stock `decide` reads at every warehouse."""
+        return set()
+
     def linked_orders(self, _view: OrderView, /) -> set[str]:
         """Return the IDs of other orders that `decide` reads, changes or creates in the same transaction."""
         return set()

@@ -150,7 +150,10 @@ class CommandHandler:
         target: TransactionalStore | Transaction = self.store
         own = sorted(command.stock_streams(view))
         others = {stream: at_other_warehouses(stream, self.warehouses) for stream in own if command.adds_stock}
-        streams, orders = sorted(set(own).union(*others.values())), [view.order_id, *context.linked]
+        read = [
+            processes.stock_stream(warehouse, sku) for sku in command.skus_to_read() for warehouse in self.warehouses
+        ]
+        streams, orders = sorted(set(own).union(read, *others.values())), [view.order_id, *context.linked]
         with ExitStack() as stack:
             if streams or context.linked:
                 cache = self._read_stock(streams, dry_run=context.dry_run)

@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, OrderLine, Units
 
 SUMMARY_LINES = 10
 
@@ -28,6 +28,10 @@ class EffectChanged(CommandRefused):
 
     def __init__(self) -> None:
         super().__init__("the effect has changed since the preview; review it again")
+
+
+class OrderChanged(CommandRefused):
+    """The request was prepared on an older state of the order. Nothing was written."""
 
 
 class TooLate(CommandRefused):
@@ -82,6 +86,18 @@ class Effect:
     """The ID of the linked order that an exchange or a reshipment creates."""
     unbilled: bool = False
     """True if units shipped after their cancellation or twice, so the customer is not charged for them."""
+    added: tuple[OrderLine, ...] = ()
+    """The lines that an edit appends."""
+    total: Money | None = None
+    """The order's total after an edit."""
+    surcharge: Money | None = None
+    """The amount that an edit charges to its own payment token."""
+    out_of_stock: tuple[Units, ...] = ()
+    """The added units that no warehouse has. The order's shipping policy applies to them."""
+    changed_parcels: tuple[int, ...] = ()
+    """The parcels from which an edit removes units."""
+    revision: int | None = None
+    """The revision of the order on which an edit is based."""
 
     def __str__(self) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
@@ -98,10 +114,13 @@ class Effect:
             "settle {}": self.settled,
             "withdraw {}": self.withdrawn,
             "owe {}": self.owed,
+            "charge {} to the new payment": self.surcharge,
         }
         parts = [f"{units.quantity} x {units.sku}" for units in self.units[:SUMMARY_LINES]]
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
+        if self.total:
+            parts = self._edit_parts(parts, self.total)
         parts += [text.format(format_money(amount)) for text, amount in amounts.items() if amount]
         if self.replacement_id:
             parts.append(f"create order {self.replacement_id} free of charge")
@@ -116,6 +135,15 @@ class Effect:
         if self.unbilled:
             parts.append("not charged because the parcel was cancelled")
         return ", ".join(parts)
+
+    def _edit_parts(self, removed: list[str], total: Money) -> list[str]:
+        parts = [f"remove {text}" for text in removed]
+        for line in self.added:
+            price = format_money(Money(amount=line.amount, currency=total.currency))
+            parts.append(f"add {line.quantity} x {line.sku} for {price} as line {line.number}")
+        parts += [f"{units.quantity} x {units.sku} out of stock" for units in self.out_of_stock]
+        parts += [f"repack parcel {number}" for number in self.changed_parcels]
+        return [*parts, f"based on revision {self.revision}", f"new total {format_money(total)}"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

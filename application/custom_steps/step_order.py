@@ -70,7 +70,7 @@ class StepOrder:
 
 def step_order(subject: StepSubject, person: Person | None, *, personal_data: bool) -> StepOrder:
     """Build the order from decrypted data. `person` is None if the customer is erased."""
-    placed, quantities, texts = subject.placed, by_line(subject.units), dict(person.line_texts if person else ())
+    placed, quantities, texts = subject.placed, by_line(subject.units), subject.placed.line_texts(person)
     lines = [
         StepLine(
             number=line.number,
@@ -100,6 +100,6 @@ def step_order(subject: StepSubject, person: Person | None, *, personal_data: bo
         placed_at=placed.placed_at,
         parcel=subject.parcel or None,
         warehouse=subject.warehouse or None,
-        customer=customer_of(person) if person and personal_data else None,
+        customer=customer_of(person, placed) if person and personal_data else None,
         results={name: msgspec.json.decode(str(text)) for name, text in subject.results.items()},
     )

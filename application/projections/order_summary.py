@@ -13,6 +13,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
+from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
@@ -97,7 +98,9 @@ def fold_order(events: Iterable[RecordedEvent]) -> OrderSummary:
 
 
 def _apply(row: OrderSummary, envelope: EventEnvelope) -> None:
-    if change := _CHANGES.get(envelope.kind):
+    if edit_of(envelope.event):
+        _surcharge_changed(row, envelope.event)
+    elif change := _CHANGES.get(envelope.kind):
         change(row, envelope.event)
     elif parcel_change := _PARCEL_CHANGES.get(envelope.kind):
         parcel_change(row, envelope.part, envelope.event)
@@ -177,6 +180,14 @@ def _lines_cancelled(row: OrderSummary, event: orders.LinesCancelled) -> None:
     row.units_cancelled += sum(units.quantity for units in event.units)
 
 
+def _edited(row: OrderSummary, event: orders.OrderEdited) -> None:
+    row.total, row.risk = event.total.amount, None
+    row.lines += len(event.lines)
+    row.units += sum(line.quantity for line in event.lines)
+    row.units_cancelled += _count(event.units)
+    row.units_backordered = sum(backorder.units.quantity for backorder in event.backorders)
+
+
 def _address_changed(row: OrderSummary, event: orders.ShippingAddressChanged) -> None:
     row.country, row.risk = event.country, None
 
@@ -212,6 +223,15 @@ def _captured_externally(row: OrderSummary, event: payments.CapturedExternally) 
         row.captured += event.amount.amount
         row.authorized += event.amount.amount - event.from_authorization
         row.payment = _status_after_external_change(row)
+
+
+def _surcharge_changed(row: OrderSummary, event: payments.PaymentEvent) -> None:
+    """Count the second payment of an edit once it is captured."""
+    if not (isinstance(event, payments.Captured) or (isinstance(event, payments.Authorized) and event.taken)):
+        return
+    if event.amount.currency == row.currency:
+        row.captured += event.amount.amount
+        row.authorized += event.amount.amount
 
 
 def _voided_externally(row: OrderSummary, event: payments.VoidedExternally) -> None:
@@ -341,7 +361,7 @@ def _units_removed(
     _parcel(row, number)["units"] -= sum(line.quantity for line in event.units)
 
 
-def _units_restored(row: OrderSummary, number: int, event: parcels.UnitsRestored) -> None:
+def _units_restored(row: OrderSummary, number: int, event: parcels.UnitsRestored | parcels.UnitsAdded) -> None:
     _parcel(row, number)["units"] += _count(event.units)
 
 
@@ -410,6 +430,7 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     orders.CancellationRequested: _cancellation_requested,
     orders.CancellationRefused: _cancellation_refused,
     orders.LinesCancelled: _lines_cancelled,
+    orders.OrderEdited: _edited,
     orders.ShippingAddressChanged: _address_changed,
     orders.AssignmentExtended: _assignment_extended,
     orders.OrderClosed: _closed,
@@ -434,6 +455,7 @@ _PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = 
     **dict.fromkeys(get_args(ParcelStatusEvent), _parcel_status_changed),
     **dict.fromkeys([parcels.UnitsTakenOut, parcels.ShortPicked, parcels.UnitsSplitOff], _units_removed),
     parcels.UnitsRestored: _units_restored,
+    parcels.UnitsAdded: _units_restored,
     parcels.SentAnyway: _sent_anyway,
     parcels.ShipmentAccepted: _shipment_accepted,
     parcels.DeliveryWithdrawn: _delivery_withdrawn,

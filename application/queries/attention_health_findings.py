@@ -39,6 +39,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.SHOP_CHANGE: HealthCheck("shop changes"),
     Kind.RETURN: HealthCheck("returns"),
     Kind.RETURN_LABEL: HealthCheck("return labels"),
+    Kind.EDIT: HealthCheck("refused edits"),
     Kind.CUSTOM_STEP: HealthCheck("refused or late steps"),
     Kind.HOLD: HealthCheck("holds"),
     Kind.FAILED_EMAIL: HealthCheck("failed email"),

@@ -28,6 +28,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.order_problems import Item, order_items
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine
 
@@ -128,7 +129,7 @@ class OrderDetailQuery:
         return OrderDetail(
             summary=summary,
             view=view,
-            lines=events[0].event.lines,
+            lines=require_placed(view).lines,
             events=[_event(event, keys if personal_data else None, tokens=tokens) for event in events],
             runs=jobs,
             unpaid=owed,

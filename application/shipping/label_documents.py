@@ -60,6 +60,10 @@ class LabelDocuments:
             (not parcel.tracking, "none was bought yet"),
             (not parcel.followed, "its label is bought outside Orderwright"),
             (parcel.voided, "the label was voided at the shipping provider"),
+            (
+                parcel.outdated and not parcel.handed_over,
+                "the contents have changed, and the new label was not bought yet",
+            ),
             (outdated, "the address has changed, and the new label was not bought yet"),
         ):
             if applies:

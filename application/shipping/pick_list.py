@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
@@ -93,12 +93,14 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
         return "the parcel was cancelled"
     if view.order.cancelling:
         return "the order is being cancelled"
+    if view.order.editing or view.order.awaits_added_units:
+        return "the order is being edited"
     if view.order.is_incomplete():
         return "the order ships complete, and some units are missing"
     if owed_surplus(view):
         return "its goods may have left in another parcel"
-    if parcel.tracking and parcel.address != view.order.address:
-        return "the address has changed, so the parcel needs a new label"
+    if parcel.outdated or (parcel.tracking and parcel.address != view.order.address):
+        return f"the {'contents have' if parcel.outdated else 'address has'} changed, so the parcel needs a new label"
     return "the order is on hold" if view.order.holds else ""
 
 
@@ -108,7 +110,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
     assert placed is not None  # noqa: S101 - it has a parcel
     assert parcel.created is not None  # noqa: S101 - as above
     person: Person | None = keys.decrypt_person(placed.person)
-    texts: dict[int, Any] = dict(person.line_texts) if person else {}
+    texts = placed.line_texts(person)
     names = {line.number: " ".join(filter(None, (line.name, texts.get(line.number)))) for line in placed.lines}
     return PickListEntry(
         order_id=decode_id(view.order_id),

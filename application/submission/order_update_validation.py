@@ -1,14 +1,16 @@
-"""Validate changes to an existing order (address, payment token) by the same rules as new orders."""
+"""Validate changes to an existing order (address, payment token, texts) by the same rules as new orders."""
 
 import orjson
-from pydantic import ValidationError
+from pydantic import TypeAdapter, ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
 from orderwright.application.submission.normalization import as_utf8, normalize_order
-from orderwright.application.submission.schema import Part, Payment, ShipTo
+from orderwright.application.submission.schema import Part, Payment, ShipTo, Text
 from orderwright.application.submission.to_event import to_address
 from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
 from orderwright.domain.values import Address
+
+_TEXT: TypeAdapter[str] = TypeAdapter(Text)
 
 
 class _Change(Part):
@@ -38,6 +40,17 @@ def parse_token(text: str) -> str:
     if payment is None or contains_card_data(payment.token):
         raise Refusal([FieldError(field="payment.token", reason=CARD_DATA)])
     return payment.token
+
+
+def parse_text(text: str, field: str) -> str:
+    """Validate one line of text, such as a product name. Raise `Refusal` if it is malformed or contains card data."""
+    try:
+        checked = _TEXT.validate_python(text, strict=True).strip()
+    except ValidationError:
+        raise Refusal([FieldError(field=field, reason="must be one line of 1 to 200 characters")]) from None
+    if contains_card_data(checked):
+        raise Refusal([FieldError(field=field, reason=CARD_DATA)])
+    return checked
 
 
 def _validate(document: object) -> _Change:

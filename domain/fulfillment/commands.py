@@ -9,9 +9,11 @@ from orderwright.domain.fulfillment.events import (
     ContentsConfirmed,
     DeliveryWithdrawn,
     Fate,
+    LabelOutdated,
     Sender,
     ShipmentAccepted,
     TrackingCorrected,
+    UnitsAdded,
     UnitsRestored,
 )
 from orderwright.domain.shipping import CustomsEntry, Size
@@ -143,7 +145,16 @@ class ReportShipped(Struct, frozen=True, kw_only=True):
 class Record(Struct, frozen=True, kw_only=True):
     """Record what a rule decided that needs the state of the whole order."""
 
-    event: CheckRequested | ContentsConfirmed | DeliveryWithdrawn | ShipmentAccepted | TrackingCorrected | UnitsRestored
+    event: (
+        CheckRequested
+        | ContentsConfirmed
+        | DeliveryWithdrawn
+        | ShipmentAccepted
+        | TrackingCorrected
+        | UnitsRestored
+        | UnitsAdded
+        | LabelOutdated
+    )
 
 
 class StartHandOver(Struct, frozen=True, kw_only=True):

@@ -137,7 +137,8 @@ def _start(
         return []
     fulfillment_id = fulfillment.created.fulfillment_id if fulfillment.created else ""
     if isinstance(command, StartLabelRefund):
-        outdated = (fulfillment.address != command.address or fulfillment.voided) and not fulfillment.handed_over
+        is_invalid = fulfillment.address != command.address or fulfillment.voided or fulfillment.outdated
+        outdated = is_invalid and not fulfillment.handed_over
         refund_due = fulfillment.useless_label() or (outdated and fulfillment.tracking and not fulfillment.label_refund)
         ordinal = fulfillment.label_refunds + 1
         refund = LabelRefundStarted(key=f"{fulfillment_id}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)

@@ -329,6 +329,25 @@ class UnitsRestored(TimelineEvent, frozen=True, kw_only=True):
         return f"{format_units(self.units)} back in the parcel"
 
 
+class UnitsAdded(TimelineEvent, frozen=True, kw_only=True):
+    """Units that an edit added to the order join the parcel."""
+
+    units: tuple[Units, ...]
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_units(self.units)} added to the parcel"
+
+
+class LabelOutdated(TimelineEvent, frozen=True, kw_only=True):
+    """The parcel's contents changed, so its label is replaced, and a weight that staff entered no longer applies."""
+
+    at: datetime
+
+    def summary(self) -> str:
+        return "the contents changed, so the parcel needs a new label"
+
+
 class UnitsSplitOff(TimelineEvent, frozen=True, kw_only=True):
     """Units were removed from the parcel to be shipped separately."""
 
@@ -505,6 +524,8 @@ FulfillmentEvent = (
     | CheckRequested
     | ContentsConfirmed
     | UnitsRestored
+    | UnitsAdded
+    | LabelOutdated
     | UnitsSplitOff
     | HandOverStarted
     | HandOverRefused

@@ -19,6 +19,7 @@ from orderwright.domain.fulfillment.events import (
     HandOverRefused,
     HandOverStarted,
     LabelFailed,
+    LabelOutdated,
     LabelPurchased,
     LabelRefunded,
     LabelRefundFailed,
@@ -40,6 +41,7 @@ from orderwright.domain.fulfillment.events import (
     TrackingCorrected,
     TrackingNamed,
     Undelivered,
+    UnitsAdded,
     UnitsRestored,
     UnitsSplitOff,
     UnitsTakenOut,
@@ -62,6 +64,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `label_error`: the carrier's code if it rejected the latest label request.
     - `voidable`, `voided`: the current label can be, or was, voided at the shipping provider.
     - `paper_forms`: the number of customs forms to print with the last purchased label.
+    - `outdated`: the contents have changed since the current label was bought.
     - `voidable_labels`: every voidable label that was bought for the parcel, oldest first.
     - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
 
@@ -91,6 +94,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     voidable: bool = False
     paper_forms: int = 0
     voided: bool = False
+    outdated: bool = False
     voidable_labels: tuple[LabelPurchased, ...] = ()
     picks: int = 0
     picking: bool = False
@@ -227,6 +231,11 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return _apply_removal(fulfillment, event)
         case UnitsRestored():
             return _apply_restored(fulfillment, event)
+        case UnitsAdded():
+            return replace(fulfillment, units=add_units(fulfillment.units, event.units))
+        case LabelOutdated():
+            details = replace(fulfillment.details, weight_g=0, size_cm=None) if fulfillment.details else None
+            return replace(fulfillment, outdated=bool(fulfillment.tracking and fulfillment.followed), details=details)
         case LabelStarted(key=key, ordinal=ordinal, at=at, address=address):
             return replace(fulfillment, open="label", open_key=key, open_since=at, labels=ordinal, address=address)
         case LabelPurchased(tracking=tracking, carrier=carrier, followed=followed):
@@ -302,7 +311,9 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return replace(fulfillment, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
         case LabelRefunded() | LabelRefundFailed():
             if not (fulfillment.stood_down or fulfillment.spare or fulfillment.handed_over):
-                return replace(fulfillment, open=None, tracking=None, tracking_url="", voidable=False, voided=False)
+                return replace(
+                    fulfillment, open=None, tracking=None, tracking_url="", voidable=False, voided=False, outdated=False
+                )
             done = isinstance(event, LabelRefunded)
             return replace(fulfillment, open=None, label_refund="done" if done else "refused")
         case _:

@@ -38,7 +38,7 @@ class _Selection(Struct, frozen=True, kw_only=True):
     backorders: tuple[Backorder, ...] = ()
 
 
-def _select_units(
+def select_units(
     requested: Sequence[Units],
     to_plan: Sequence[Units],
     backorders: Sequence[Backorder],
@@ -129,7 +129,7 @@ def complete(command: CancelOpenLines, order: Order) -> Sequence[OrderEvent]:
         return []
     open_assignments = [a for a in order.assignments if a.fulfillment_id not in command.handed_over]
     if order.cancelling_units:
-        selection = _select_units(order.cancelling_units, order.to_plan(), order.backorders, open_assignments)
+        selection = select_units(order.cancelling_units, order.to_plan(), order.backorders, open_assignments)
     else:
         fulfillment_ids = tuple([a.fulfillment_id for a in open_assignments])
         selection = _Selection(units=open_units(order, command.handed_over), stood_down=fulfillment_ids)
@@ -145,7 +145,7 @@ def extend_assignment(command: ExtendAssignment, order: Order) -> Sequence[Order
         selection = _Selection(units=common_units(units, order.cancelled), stood_down=(), backorders=order.backorders)
     else:
         open_assignments = [a for a in order.assignments if a.fulfillment_id not in command.handed_over]
-        selection = _select_units(units, order.to_plan(), order.backorders, open_assignments)
+        selection = select_units(units, order.to_plan(), order.backorders, open_assignments)
     if selection.units != units:
         raise CommandRefused("cannot add more units to the parcel than were ordered", field="units")
     extended = AssignmentExtended(

@@ -47,7 +47,7 @@ from orderwright.domain.order.events import (
     ShippingPolicy,
 )
 from orderwright.domain.order.state import Order, assigned_units, evolve, has_backordered_units
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, subtract_units
 
 
 def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
@@ -133,7 +133,7 @@ def _record_risk(command: RecordRisk, order: Order) -> Sequence[OrderEvent]:
     if order.risk is not None:
         return []
     assessed = RiskAssessed(decision=command.decision, score=command.score, reasons=command.reasons, at=command.at)
-    nothing_left = not order.to_plan() and not (order.address and order.assignments)
+    nothing_left = not order.to_plan() and not (order.changes and order.assignments)
     if order.is_ending() or nothing_left or command.decision == "approve":
         return [assessed]
     note = ", ".join(command.reasons)
@@ -246,7 +246,8 @@ def outcome_of(order: Order, undelivered: frozenset[str]) -> Outcome:
         return "cancelled"
     if all(assignment.fulfillment_id in undelivered for assignment in order.assignments):
         return "undelivered"
-    return "partially_delivered" if order.cancelled or undelivered else "delivered"
+    cancelled = order.cancelled and subtract_units(order.cancelled, order.edited_out)
+    return "partially_delivered" if cancelled or undelivered else "delivered"
 
 
 DECIDER: Decider[OrderCommand, Order, OrderEvent] = Decider(initial=Order(), decide=decide, evolve=evolve)

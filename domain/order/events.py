@@ -14,10 +14,11 @@ from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count, format_origin, format_time, format_units
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.personal import Note, Sealed
+from orderwright.domain.personal import Note, Person, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 
 OptionalEmail = Literal["placed", "delayed"]
+EditRefusal = Literal["too_late", "payment_failed", "payment_changed"]
 HOLD_RULE_ACTOR = "hold_rule"
 
 
@@ -155,14 +156,19 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 
         A free line, such as a replacement, is worth its discounts.
         """
-        subtotal = sum([line.amount - line.share for line in self.lines]) if self.discount else 0
+        subtotal = sum([line.amount - line.share for line in self.lines if not line.edit]) if self.discount else 0
         values = {}
         for line in self.lines:
             submitted = line.amount - line.share
-            order_discount = self.discount * submitted // subtotal if subtotal else 0
+            order_discount = self.discount * submitted // subtotal if subtotal and (line.share or not line.edit) else 0
             net = max(submitted - line.tax, 0)
             values[line.number] = net - order_discount if net > order_discount else net + line.discount
         return values
+
+    def line_texts(self, person: Person | None) -> dict[int, str]:
+        """Return the personalization by line number, including that which swapped lines keep."""
+        texts = dict(person.line_texts) if person else {}
+        return texts | {line.number: texts[line.replaces] for line in self.lines if line.replaces in texts}
 
     def settled_elsewhere(self) -> int:
         """Return the amount, in minor units, that is paid outside the payment gateway."""
@@ -303,6 +309,75 @@ class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
         return f"{format_units(self.units)} cancelled, reason {self.reason}"
 
 
+class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """An edit was requested that cancels `units` and appends `lines`. `OrderEdited` or `EditRefused` follows.
+
+    `due` is the amount, in minor units, that the order's payment does not cover. It is charged to `token`, or the shop
+    has collected it as `paid_by` says. `out_of_stock` lists the added units that were not available at this time.
+    """
+
+    number: int
+    units: tuple[Units, ...]
+    lines: tuple[OrderLine, ...]
+    by: str
+    note: Note
+    at: datetime
+    due: int = 0
+    token: str = ""
+    paid_by: str = ""
+    notify: bool = False
+    out_of_stock: tuple[Units, ...] = ()
+
+    def summary(self) -> str:
+        return f"edit {self.number} requested: {_format_edit(self.units, self.lines)}"
+
+
+class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """An edit cancelled `units` and appended `lines`. The risk is assessed again.
+
+    `total` is the order's new total, and `settled` the part of the increase that the shop collected itself. For the
+    other fields, see `LinesCancelled`.
+    """
+
+    number: int
+    units: tuple[Units, ...]
+    lines: tuple[OrderLine, ...]
+    total: Money
+    stood_down: tuple[str, ...]
+    at: datetime
+    reduced: tuple[Assignment, ...] = ()
+    backorders: tuple[Backorder, ...] = ()
+    settled: SettledElsewhere | None = None
+
+    def summary(self) -> str:
+        return f"{_format_edit(self.units, self.lines)}; new total {format_money(self.total)}"
+
+
+class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """A requested edit was not applied. `code` is the gateway's reason for a failed payment."""
+
+    number: int
+    reason: EditRefusal
+    at: datetime
+    code: str = ""
+
+    def explanation(self) -> str:
+        return {
+            "too_late": "the goods have shipped or were cancelled",
+            "payment_failed": f"its payment failed ({self.code or 'wrong amount'})",
+            "payment_changed": "the order's payment no longer covers it",
+        }[self.reason]
+
+    def summary(self) -> str:
+        return f"edit {self.number} not applied: {self.explanation()}"
+
+
+def _format_edit(units: tuple[Units, ...], lines: tuple[OrderLine, ...]) -> str:
+    added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
+    parts = [f"{format_units(units)} removed" if units else "", f"{format_units(added)} added" if added else ""]
+    return ", ".join(filter(None, parts))
+
+
 class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
     """The payment method was replaced. The next authorization uses the new token."""
 
@@ -401,6 +476,9 @@ OrderEvent = (
     | CancellationRequested
     | CancellationRefused
     | LinesCancelled
+    | EditRequested
+    | OrderEdited
+    | EditRefused
     | PaymentTokenChanged
     | ShippingAddressChanged
     | AssignmentReduced

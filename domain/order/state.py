@@ -20,12 +20,15 @@ from orderwright.domain.order.events import (
     CancellationRefused,
     CancellationRequested,
     CancelReason,
+    EditRefused,
+    EditRequested,
     FulfillmentPlanned,
     HoldPlaced,
     HoldReason,
     HoldReleased,
     LinesCancelled,
     OrderClosed,
+    OrderEdited,
     OrderEvent,
     OrderPlaced,
     Outcome,
@@ -33,6 +36,7 @@ from orderwright.domain.order.events import (
     PaymentTokenChanged,
     RiskAssessed,
     ShippingAddressChanged,
+    ShippingPolicy,
 )
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.values import Units, add_units, subtract_units
@@ -56,10 +60,18 @@ class Hold(Struct, frozen=True, kw_only=True):
         return self.name[0].islower()
 
 
+class Edit(Struct, frozen=True, kw_only=True):
+    """A requested edit and its outcome."""
+
+    request: EditRequested
+    status: Literal["pending", "applied", "refused"] = "pending"
+    refusal: EditRefused | None = None
+
+
 class Order(Struct, frozen=True, kw_only=True):
     """The current state of an order.
 
-    - `placed`: the order as placed, but with its current address.
+    - `placed`: the order as placed, but with its current address, lines and total. `original` precedes all edits.
     - `address`: the number of address changes. `former_people` holds the personal data before each change.
     - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
     - `holds`: the active holds by name (see `holds.py`). `all_holds` also includes those that have ended.
@@ -69,6 +81,8 @@ class Order(Struct, frozen=True, kw_only=True):
     - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
     - `delays_parcels`: a `ship-complete` order has lost units, so its parcels wait while any unit is unallocated.
     - `excluded`: the (warehouse, SKU) pairs that allocation avoids. An empty SKU stands for all.
+    - `editing`: the pending edit. `edited_out` is the part of `cancelled` that edits removed.
+    - `awaits_added_units`: an edit added units, and the parcels wait for the allocation that may put them in.
     """
 
     placed: OrderPlaced | None = None
@@ -94,6 +108,16 @@ class Order(Struct, frozen=True, kw_only=True):
     unplanned_units: tuple[Units, ...] = ()
     delays_parcels: bool = False
     excluded: tuple[tuple[str, str], ...] = ()
+    original: OrderPlaced | None = None
+    edits: tuple[Edit, ...] = ()
+    editing: EditRequested | None = None
+    edited_out: tuple[Units, ...] = ()
+    awaits_added_units: bool = False
+
+    @property
+    def changes(self) -> int:
+        """The number of address changes and applied edits. Each needs a new risk assessment."""
+        return self.address + (sum(edit.status == "applied" for edit in self.edits) if self.edits else 0)
 
     @property
     def holds_placed(self) -> int:
@@ -127,8 +151,8 @@ class Order(Struct, frozen=True, kw_only=True):
         return has_backordered_units(self.backorders)
 
     def is_incomplete(self) -> bool:
-        """Return whether the parcels must wait for missing units."""
-        return self.delays_parcels and bool(self.open_units)
+        """Return whether the parcels must wait for missing or added units."""
+        return (self.delays_parcels or self.awaits_added_units) and bool(self.open_units)
 
     def to_plan(self) -> tuple[Units, ...]:
         """Return the unplanned and backordered units, which still need a stock allocation."""
@@ -166,7 +190,7 @@ def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Uni
     )
 
 
-def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912 - one case per event
+def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
     """Return the state after applying `event`."""
     match event:
         case OrderPlaced():
@@ -187,6 +211,7 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
                 short_since=(order.short_since or event.at) if has_backordered_units(event.backorders) else None,
                 assignments=order.assignments + event.assignments,
                 backorders=event.backorders,
+                awaits_added_units=False,
             )
             return _recount(planned)
         case CancellationRequested():
@@ -196,6 +221,12 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return replace(order, cancelling=None, cancelling_units=())
         case LinesCancelled():
             return _recount(_apply_cancellation(order, event))
+        case EditRequested():
+            return replace(order, edits=(*order.edits, Edit(request=event)), editing=event)
+        case OrderEdited():
+            return _recount(_apply_edit(order, event))
+        case EditRefused():
+            return _end_edit(order, status="refused", refusal=event)
         case PaymentTokenChanged(token=token):
             return replace(order, payment_token=token, former_tokens=order.payment_tokens())
         case ShippingAddressChanged():
@@ -239,16 +270,39 @@ def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:
     )
 
 
+def _apply_edit(order: Order, event: OrderEdited) -> Order:
+    if (placed := order.placed) is None:
+        return order
+    settled = (*placed.settled, event.settled) if event.settled else placed.settled
+    has_parcels = bool(event.lines and order.plans)
+    return replace(
+        _end_edit(_end_plans(order, event), status="applied"),
+        placed=replace(placed, lines=placed.lines + event.lines, total=event.total, settled=settled),
+        original=order.original or placed,
+        cancelled=order.cancelled + event.units,
+        edited_out=add_units(order.edited_out, event.units),
+        risk=None,
+        planned_at=None if event.lines else order.planned_at,
+        awaits_added_units=has_parcels,
+        delays_parcels=order.delays_parcels or (has_parcels and placed.policy is ShippingPolicy.COMPLETE),
+    )
+
+
+def _end_edit(order: Order, **outcome: object) -> Order:
+    edits = (*order.edits[:-1], *(replace(edit, **outcome) for edit in order.edits[-1:]))
+    return replace(order, edits=edits, editing=None)
+
+
 def _apply_extension(order: Order, event: AssignmentExtended) -> Order:
     order, added = _end_plans(order, event), event.added
     assignments = {assignment.fulfillment_id: assignment for assignment in order.assignments}
     before = assignments[added.fulfillment_id].units if added.fulfillment_id in assignments else ()
     assignments[added.fulfillment_id] = replace(added, units=add_units(before, added.units))
     cancelled = subtract_units(order.cancelled, added.units) if event.was_cancelled else order.cancelled
-    return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled)
+    return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled, awaits_added_units=False)
 
 
-def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended) -> Order:
+def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended | OrderEdited) -> Order:
     reduced = {assignment.fulfillment_id: assignment for assignment in event.reduced}
     kept = [a for a in order.assignments if a.fulfillment_id not in event.stood_down]
     return replace(

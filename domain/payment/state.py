@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.errors import Incident
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.payment import surcharge
 from orderwright.domain.payment.events import (
     AuthorizationDeclined,
     AuthorizationExpiring,
@@ -50,6 +51,8 @@ from orderwright.domain.payment.events import (
     VoidFailed,
     VoidStarted,
 )
+from orderwright.domain.payment.surcharge import Surcharge
+from orderwright.domain.streams import order_of_key
 from orderwright.domain.values import Money, Units
 
 AMOUNT_MISMATCH = "amount_mismatch"
@@ -210,6 +213,8 @@ class Payment(Struct, frozen=True, kw_only=True):
     - `sync_requests`: when a sync was last requested, by reason.
     - `reserved_keys`: the idempotency keys of operations that the database lost in a restore. `recovered_refunds`
       holds the references of those `external_refunds` that were such operations.
+
+    `surcharges` holds the second payments of edits, by edit number. A captured one is also in `external_captures`.
     """
 
     open: OpenOperation | None = None
@@ -250,6 +255,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     synced_at: datetime | None = None
     reserved_keys: frozenset[str] = frozenset()
     recovered_refunds: frozenset[str] = frozenset()
+    surcharges: Mapping[int, Surcharge] = field(default_factory=dict)
 
     def needs_sync(self) -> bool:
         """Return whether the payment must be read from the provider now."""
@@ -408,6 +414,8 @@ class Payment(Struct, frozen=True, kw_only=True):
 
 def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
     """Return the state after applying `event`."""
+    if edit := surcharge.edit_of(event):
+        return _apply_surcharge(payment, edit, event)
     match event:
         case AuthorizationStarted(ordinal=ordinal):
             operation = OpenOperation(
@@ -493,6 +501,19 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
             return reduce(_reserve_key, event.keys, payment)
         case _:
             assert_never(event)
+
+
+def _apply_surcharge(payment: Payment, edit: int, event: PaymentEvent) -> Payment:
+    state = surcharge.evolve(payment.surcharges.get(edit), event)
+    payment = replace(payment, surcharges={**payment.surcharges, edit: state})
+    if state.status != "captured" or not isinstance(event, Authorized | Captured):
+        return payment
+    capture = surcharge.capture_id(order_of_key(event.key), edit)
+    return replace(
+        payment,
+        external_captures={**payment.external_captures, capture: state.amount},
+        receipts={**payment.receipts, capture: Receipt(capture=event.reference, authorization=state.reference)},
+    )
 
 
 def _reserve_key(payment: Payment, reserved: ReservedKey) -> Payment:

@@ -35,10 +35,16 @@ def outstanding_value(view: OrderView) -> Money:
     return _less_credit(view, paid, outstanding)
 
 
+def has_credit(view: OrderView) -> bool:
+    """Return whether the order got money besides its own payment: an external capture, or the payment for an edit."""
+    order = view.order
+    return bool(view.payment.external_captures or (order.edits and any(e.request.paid_by for e in order.edits)))
+
+
 def unused_credit(view: OrderView) -> int:
-    """Return the part of the external captures that has not paid for a parcel, in minor units."""
+    """Return the money that was received ahead of the parcels that it pays for, in minor units."""
     payment = view.payment
-    if not payment.external_captures:
+    if not has_credit(view):
         return 0
     value = value_paid(view)
     amounts = {**payment.captured, **payment.settled}
@@ -75,10 +81,17 @@ def value_not_cancelled(view: OrderView) -> Money:
     return _incremental_value(view, Counter(), units)
 
 
-def value_ordered(view: OrderView) -> Money:
-    """Return the amount that the gateway would collect for the whole order."""
-    lines = view.order.placed.lines if view.order.placed else ()
-    return _incremental_value(view, Counter(), Counter({line.number: line.quantity for line in lines}))
+def value_ordered(view: OrderView, *, original: bool = False) -> Money:
+    """Return the amount that the gateway would collect for the whole order, before or after its edits if that is more.
+
+    With `original`, return the amount before the edits.
+    """
+    placed = view.order.placed
+    if placed is None:
+        raise ValueError(f"{view.order_id}: there is no such order")
+    versions = [view.order.original or placed, *(() if original else [placed])]
+    amount = max(item.round_down(max(0, item.total.amount - item.settled_elsewhere())) for item in versions)
+    return Money(amount=amount, currency=placed.total.currency)
 
 
 def value_handed_over(view: OrderView, additional: Sequence[Units] = ()) -> Money:

@@ -31,6 +31,7 @@ class Step(StrEnum):
     RETURN_LABEL = "return_label"
     SYNC = "sync"
     RECOVER = "recover"
+    SURCHARGE = "surcharge"
     CUSTOM = "custom"
     UNDO = "undo"
     EXPIRE = "expire"

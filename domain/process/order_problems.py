@@ -45,6 +45,7 @@ class Kind(StrEnum):
     SHOP_CHANGE = "shop_change"
     RETURN = "return"
     RETURN_LABEL = "return_label"
+    EDIT = "edit"
     CUSTOM_STEP = "custom_step"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
@@ -69,6 +70,7 @@ _LABELS = {
     Kind.SHIPPED_AFTER_CANCEL: "Shipped after cancellation",
     Kind.UNDELIVERED: "Lost or returned",
     Kind.SHOP_CHANGE: "Changed in the shop",
+    Kind.EDIT: "Edit not applied",
     Kind.HOLD: "On hold",
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",
@@ -84,6 +86,7 @@ _DISMISSIBLE = {
     Kind.UNDELIVERED,
     Kind.SHOP_CHANGE,
     Kind.RETURN_LABEL,
+    Kind.EDIT,
     Kind.HOLD,
     Kind.FAILED_EMAIL,
 }
@@ -129,6 +132,7 @@ def order_items(view: OrderView) -> list[Item]:
         _shop_changes,
         _returns,
         _cancelled_replacement,
+        _refused_edits,
         _custom_steps,
         _holds,
         _failed_emails,
@@ -462,6 +466,26 @@ def _shop_changes(view: OrderView) -> Iterator[Item]:
             problem=f"The order was {change.label} in the shop after its import",
             action=action,
             command=command,
+        )
+
+
+def _refused_edits(view: OrderView) -> Iterator[Item]:
+    for edit in view.order.edits:
+        if edit.refusal is None:
+            continue
+        request, key = edit.request, f"edit-{edit.request.number}"
+        surcharge, action = view.payment.surcharges.get(request.number), "Tell the customer, or edit the order again."
+        if surcharge and surcharge.status == "captured":
+            action += f" The {format_money(surcharge.amount)} paid for the edit counts toward the order or is refunded."
+        elif request.paid_by or (request.token and not surcharge):
+            action += f" If you have collected {format_money(_money(view, request.due))} for the edit, pay it back."
+        yield Item(
+            kind=Kind.EDIT,
+            key=key,
+            tag="edit not applied",
+            problem=f"Edit {request.number} was not applied: {edit.refusal.explanation()}",
+            action=f"{action} Then dismiss this item.",
+            command=_command(view, "attention dismiss", f"{key} --reason ..."),
         )
 
 

@@ -7,7 +7,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from orderwright.domain.payment import Payment
-from orderwright.domain.process.capture_amounts import unused_credit, value_handed_over, value_not_cancelled, value_paid
+from orderwright.domain.process.capture_amounts import (
+    has_credit,
+    unused_credit,
+    value_handed_over,
+    value_not_cancelled,
+    value_paid,
+)
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money
@@ -107,11 +113,11 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
     """
     payment, placed = view.payment, view.order.placed
     unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
-    if placed is None or not (unshipped or payment.external_captures) or payment.has_open_dispute():
+    if placed is None or not (unshipped or has_credit(view)) or payment.has_open_dispute():
         return
     for currency in sorted({placed.total.currency, *(c.currency for c in payment.external_captures.values())}):
         if currency == placed.total.currency:
-            credit = unused_credit(view) if view.order.cancelled else 0
+            credit = unused_credit(view) if view.order.cancelled or payment.surcharges else 0
             due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit)
         else:
             due = payment.captured_externally(currency) - payment.returned_credit(currency)

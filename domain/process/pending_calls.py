@@ -19,6 +19,9 @@ def is_open(view: OrderView, key: JobKey) -> bool:
     if key.step is Step.RETURN_LABEL:
         item = view.returns.by_number.get(key.part)
         return item is not None and item.label.open is not None and key.ordinal == item.label.calls
+    if key.step is Step.SURCHARGE:
+        surcharge = view.payment.surcharges.get(key.part)
+        return surcharge is not None and surcharge.open is not None and key.ordinal == surcharge.calls
     if operation := view.payment.open:
         open_job = JobKey(
             view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal

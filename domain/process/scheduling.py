@@ -11,7 +11,8 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
-from orderwright.domain.process.capture_amounts import parcel_value
+from orderwright.domain.process import edits
+from orderwright.domain.process.capture_amounts import has_credit, parcel_value
 from orderwright.domain.process.custom_steps.progress import awaits_signal, blocks
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.fraud_alerts import delays_capture
@@ -32,6 +33,8 @@ REFUND_APPROVAL = 1
 """The `part` of `void` jobs that approve an automatic refund."""
 SURPLUS = 1
 """The `part` of `cancel` jobs that cancel the plans for units which have left in another parcel."""
+EDIT = 2
+"""The `part` of `cancel` jobs that apply or refuse an edit."""
 LIST_RECHECK = timedelta(hours=1)
 PENDING_REFUND_RECHECK = timedelta(hours=6)
 
@@ -45,6 +48,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     - If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
     - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
     - Units that left unplanned replace unshipped units in the same way, before anything else ships or is cancelled.
+    - So does an edit. It takes any second payment after the parcels have stopped, and before it changes anything.
     - The parcels of a `ship-complete` order wait while any of its units is missing.
     - An unfinished custom step stops the built-in step that it precedes, and all later ones.
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
@@ -60,6 +64,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
         (
             *_payment_jobs(view, policy),
             *_failed_refund_jobs(view),
+            *(_unsettled_surcharge_jobs(view) if view.payment.surcharges else ()),
             *_order_jobs(view, policy),
             *_parcel_jobs(view),
             *_notification_jobs(view),
@@ -151,7 +156,7 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     if (refund := _next_refund(view)) is not None:
         yield refund
         return
-    done = not order.cancelling and not order.to_plan() and not _has_unpaid_parcel(view)
+    done = not (order.cancelling or order.editing or order.to_plan()) and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
         if done or (payment.lapsed and not handing_over):
@@ -167,7 +172,7 @@ def _has_money_to_return(view: OrderView) -> bool:
     payment = view.payment
     if payment.unused and payment.remainder() == 0:
         return True
-    return bool(payment.taken or payment.external_captures) and any(refunds_due(view))
+    return bool(payment.taken or has_credit(view)) and any(refunds_due(view))
 
 
 def to_capture(view: OrderView) -> Iterator[int]:
@@ -180,7 +185,7 @@ def to_capture(view: OrderView) -> Iterator[int]:
         key = fulfillment_id(view.order_id, number)
         if not parcel.handed_over or payment.is_paid(key):
             continue
-        if payment.external_captures and parcel_value(view, number).amount == 0:
+        if has_credit(view) and parcel_value(view, number).amount == 0:
             yield number  # needs no authorization
             continue
         if key in payment.capture_failed and (retry_blocked or payment.lapsed):
@@ -243,6 +248,8 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _cancellation_jobs(view, SURPLUS, accepted + 1)
     elif order.cancelling:
         yield from _cancellation_jobs(view, 0, order.plans + len(order.cancelled_lines) + 1)
+    elif order.editing:
+        yield from _edit_jobs(view, order.editing.number)
     elif order.holds:
         yield from _hold_jobs(view)
     elif ended_unseen(view, policy):
@@ -256,6 +263,21 @@ def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[Des
     if view.payment.open is None and not _has_unsettled_parcel(view):
         checks = [job for number in view.fulfillments if (job := _final_label_check(view, number))]
         yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
+
+
+def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
+    """Yield the jobs of a cancellation, but start the edit's payment in place of the last one if it needs money."""
+    if (surcharge := view.payment.surcharges.get(number)) and not surcharge.is_settled():
+        return
+    for job in _cancellation_jobs(view, EDIT, number):
+        needs_money = job.key.step is Step.CANCEL and edits.next_action(view) == "charge"
+        yield _job(view, Step.SURCHARGE, number) if needs_money else job
+
+
+def _unsettled_surcharge_jobs(view: OrderView) -> Iterator[DesiredJob]:
+    for number, surcharge in view.payment.surcharges.items():
+        if not surcharge.is_settled():
+            yield _job(view, Step.SURCHARGE, number, surcharge.calls + (surcharge.open is None))
 
 
 def _has_unsettled_parcel(view: OrderView) -> bool:
@@ -308,7 +330,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the next of risk assessment, authorization and allocation. Backorders are rechecked periodically."""
     order, payment = view.order, view.payment
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view) or _was_never_assessed(view)):
-        yield _job(view, Step.RISK, 0, order.address + 1)
+        yield _job(view, Step.RISK, 0, order.changes + 1)
     elif _needs_reauthorization(view):
         yield from _reauthorization_jobs(view)
     elif not order.to_plan():
@@ -326,7 +348,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 
 def _was_never_assessed(view: OrderView) -> bool:
     """Return whether a restored database lost the assessment, which plans the custom steps, of an allocated order."""
-    return view.order.risk is None and bool(view.order.assignments) and not view.order.address
+    return view.order.risk is None and bool(view.order.assignments) and not view.order.changes
 
 
 def _is_backordered(view: OrderView) -> bool:
@@ -410,7 +432,7 @@ def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJ
         return _warehouse_job(view, Step.PICK, number, parcel.picks + 1)
     if not parcel.tracking:
         return _job(view, Step.LABEL, number, parcel.labels + 1)
-    if parcel.address != view.order.address or parcel.voided:
+    if parcel.address != view.order.address or parcel.voided or parcel.outdated:
         return _final_label_check(view, number) or _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.created is None or parcel.created.sender == "carrier":
         return _job(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
@@ -435,12 +457,13 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
         return False
     if parcel.created and blocks(view, "dispatch", fulfillment_number(parcel.created.fulfillment_id)):
         return True
-    return _stops_parcels(view) or parcel.voided or (parcel.address != view.order.address and not parcel.is_pickup())
+    needs_label = parcel.voided or parcel.outdated or (parcel.address != view.order.address and not parcel.is_pickup())
+    return needs_label or _stops_parcels(view)
 
 
 def _stops_parcels(view: OrderView) -> bool:
     order = view.order
-    return bool(order.holds or order.cancelling or order.is_incomplete() or owed_surplus(view))
+    return bool(order.holds or order.cancelling or order.editing or order.is_incomplete() or owed_surplus(view))
 
 
 def _follow_up_jobs(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredJob]:
@@ -510,7 +533,7 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     order, payment = view.order, view.payment
     if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy) or _was_never_assessed(view):
         return
-    if order.closed and not _has_wrong_outcome(view):
+    if order.editing or (order.closed and not _has_wrong_outcome(view)):
         return
     parcels = [view.fulfillments.get(fulfillment_number(a.fulfillment_id)) for a in order.assignments]
     if any(parcel is None or not parcel.handed_over or parcel.under_way() for parcel in parcels):

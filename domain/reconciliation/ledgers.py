@@ -16,7 +16,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import AssignmentExtended, FulfillmentPlanned, LinesCancelled, OrderClosed
+from orderwright.domain.order import AssignmentExtended, FulfillmentPlanned, LinesCancelled, OrderClosed, OrderEdited
 from orderwright.domain.payment import Operation
 from orderwright.domain.process import stock_stream
 from orderwright.domain.streams import is_stock_stream, name_of, order_of_key
@@ -201,10 +201,10 @@ class StockReconciler:
             ):
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=subtract_units(parcel.units, units))
-            case fulfillments.UnitsRestored(units=units):
+            case fulfillments.UnitsRestored(units=units) | fulfillments.UnitsAdded(units=units):
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=add_units(parcel.units, units))
-            case FulfillmentPlanned() | LinesCancelled() | AssignmentExtended():
+            case FulfillmentPlanned() | LinesCancelled() | AssignmentExtended() | OrderEdited():
                 self._set_backorders(entity_id, event)
             case OrderClosed():
                 self.queued.pop(entity_id, None)
@@ -217,7 +217,9 @@ class StockReconciler:
             self.states[stream] = stocks.fold(events, self.states.get(stream))
         self.stock.clear()
 
-    def _set_backorders(self, order_id: str, planned: FulfillmentPlanned | LinesCancelled | AssignmentExtended) -> None:
+    def _set_backorders(
+        self, order_id: str, planned: FulfillmentPlanned | LinesCancelled | AssignmentExtended | OrderEdited
+    ) -> None:
         waiting: Quantities = {}
         for backorder in planned.backorders:
             key = (stock_stream(backorder.warehouse, backorder.units.sku), order_id)

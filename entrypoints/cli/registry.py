@@ -25,6 +25,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     migrate,
     needs_attention,
     order_actions,
+    order_edit,
     orders,
     outgoing_webhooks,
     parcel_claims,

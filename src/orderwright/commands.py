@@ -2,6 +2,7 @@
 
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.payments import (
@@ -12,7 +13,14 @@ from orderwright.application.commands.payments import (
     RefundOrder,
     WithdrawRefund,
 )
-from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
+from orderwright.application.commands.result import (
+    CommandResult,
+    Effect,
+    KeyConflict,
+    OrderChanged,
+    Status,
+    StockChange,
+)
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
 from orderwright.application.returns.commands import (
@@ -35,6 +43,7 @@ from orderwright.application.shipping.commands import (
     ShipParcel,
 )
 from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import ShopChange
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason
@@ -60,6 +69,7 @@ __all__ = [
     "DeliveryOutcome",
     "DismissItem",
     "EarlierRefunds",
+    "EditOrder",
     "Effect",
     "FlagShopChange",
     "HoldOrder",
@@ -68,6 +78,8 @@ __all__ = [
     "MarkCollected",
     "MarkReadyForPickup",
     "Money",
+    "NewLine",
+    "OrderChanged",
     "ParcelProblem",
     "ReceiveDelivery",
     "ReceiveReturn",
@@ -93,6 +105,7 @@ __all__ = [
     "SkipStep",
     "Status",
     "StockChange",
+    "Swap",
     "Units",
     "WithdrawRefund",
 ]

@@ -44,7 +44,7 @@ def _can_start(view: OrderView, task: Task, *, can_close: bool) -> bool:
         return False
     if point == "close":
         return can_close
-    if order.holds or order.cancelling or payment.needs_sync() or owed_surplus(view):
+    if order.holds or order.cancelling or order.editing or payment.needs_sync() or owed_surplus(view):
         return False
     if order.risk is None and view.has_unshipped_goods():
         return False

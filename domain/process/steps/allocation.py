@@ -32,7 +32,7 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream
-from orderwright.domain.values import NO_ADDRESS, Units, common_units, subtract_units
+from orderwright.domain.values import NO_ADDRESS, Units, add_units, common_units, subtract_units
 
 
 def stock_to_allocate(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
@@ -56,6 +56,8 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     pickup, warehouses = _pickup_sender(placed, context), _candidates(view, demand, context)
     if pickup == "customer" and context.warehouses and not warehouses:
         return _hold_for_unknown_store(view, placed.pickup_at or context.warehouses[0].id, context)
+    with_parcel = set(_changeable_parcels(view, context).values()) if order.awaits_added_units else ()
+    warehouses = sorted(warehouses, key=lambda warehouse: warehouse.id not in with_parcel)
     plan = _route(view, demand, warehouses, context)
     if plan is None:
         return _hold_for_lack_of_warehouse(view, context)
@@ -76,31 +78,59 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     changes = restored + on_order(after(view, restored), command)
     for assignment in assignments:
         changes += create_parcel(view, assignment, _setup(assignment.warehouse, pickup, context), context)
-    return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
+    changes += update_backorders(view, plan.backorders, context)
+    # If the units only joined existing parcels, the same job continues for the remaining backorders.
+    return StepResult(changes=changes, again_after=context.policy.backorder_recheck if restored else None)
 
 
 def _complete_waiting_parcels(
     view: OrderView, parts: Sequence[tuple[str, tuple[Units, ...]]], context: Context
 ) -> tuple[Changes, Sequence[tuple[str, tuple[Units, ...]]]]:
-    """Put units back into the parcels of a `ship-complete` order that wait for them. Return the other parts too."""
-    if not view.order.delays_parcels:
+    """Put missing units back into their parcels, and let units that an edit added join one. Return the other parts."""
+    order = view.order
+    if not (order.delays_parcels or order.edits):
         return (), parts
     changes: Changes = ()
-    remaining = dict(parts)
-    for number, parcel in view.fulfillments.items():
-        warehouse = parcel.created.warehouse if parcel.created else ""
-        units = common_units(remaining.get(warehouse, ()), parcel.missing)
-        is_alike = parcel.is_untracked() == context.policy.setup_of(warehouse).untracked
-        if units and is_alike and not (parcel.stood_down or parcel.open or parcel.past_pivot()):
-            remaining[warehouse] = subtract_units(remaining[warehouse], units)
+    remaining, new_lines = dict(parts), {line.number for line in require_placed(view).lines if line.edit}
+    for number, warehouse in _changeable_parcels(view, context).items():
+        parcel, part = view.fulfillments[number], remaining.get(warehouse, ())
+        restored = common_units(part, parcel.missing) if order.delays_parcels else ()
+        new = tuple([item for item in subtract_units(part, restored) if item.line in new_lines])
+        if units := add_units(restored, new):
+            remaining[warehouse] = subtract_units(part, units)
             added = orders.Assignment(
                 fulfillment_id=fulfillment_id(view.order_id, number), warehouse=warehouse, units=units
             )
             extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
-            restore = fulfillments.Record(event=fulfillments.UnitsRestored(units=units, at=context.now))
-            changes += on_order(after(view, changes), extend) + on_fulfillment(view, number, restore)
+            changes += on_order(after(view, changes), extend)
             changes += () if parcel.is_untracked() else _allocate_stock(view, added, context, additional=True)
+        if restored:
+            event = fulfillments.UnitsRestored(units=restored, at=context.now)
+            changes += on_fulfillment(view, number, fulfillments.Record(event=event))
+        if new:
+            joined = fulfillments.UnitsAdded(units=new, at=context.now)
+            changes += on_fulfillment(view, number, fulfillments.Record(event=joined))
+            changes += _outdate_label(view, number, context)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
+
+
+def _changeable_parcels(view: OrderView, context: Context) -> dict[int, str]:
+    """Return the warehouse of each parcel that is waiting and has no call in progress, by number."""
+    return {
+        number: parcel.created.warehouse
+        for number, parcel in view.fulfillments.items()
+        if parcel.created
+        and not (parcel.stood_down or parcel.open or parcel.past_pivot())
+        and parcel.is_untracked() == context.policy.setup_of(parcel.created.warehouse).untracked
+    }
+
+
+def _outdate_label(view: OrderView, number: int, context: Context) -> Changes:
+    """Replace the label and the weight of a parcel whose contents change. A label bought elsewhere is not tracked."""
+    parcel = view.fulfillments[number]
+    if parcel.outdated or not ((parcel.tracking and parcel.followed) or (parcel.details and parcel.details.weight_g)):
+        return ()
+    return on_fulfillment(view, number, fulfillments.Record(event=fulfillments.LabelOutdated(at=context.now)))
 
 
 def _pickup_sender(placed: orders.OrderPlaced, context: Context) -> fulfillments.Sender | None:
@@ -229,11 +259,11 @@ def _allocate_stock(view: OrderView, assignment: orders.Assignment, context: Con
 
 
 def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
-    """Remove from parcels, stock and backorders the units that the order has just cancelled or moved."""
+    """Remove from parcels, stock and backorders the units that the order has just cancelled, edited out or moved."""
     event = decided[0][1][0] if decided else None
-    if not isinstance(event, orders.LinesCancelled | orders.AssignmentExtended):
+    if not isinstance(event, orders.LinesCancelled | orders.AssignmentExtended | orders.OrderEdited):
         return ()
-    is_cancellation = isinstance(event, orders.LinesCancelled)
+    is_cancellation = not isinstance(event, orders.AssignmentExtended)
     kept = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     changes: Changes = ()
     for number, parcel in sorted(view.fulfillments.items()):
@@ -251,8 +281,10 @@ def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
         changes += on_fulfillment(view, number, command) + release(
             parcel.created.warehouse, parcel_id, removed, context
         )
+        if kept[parcel_id]:
+            changes += _outdate_label(view, number, context)
         # Whoever cancels a whole parcel expects it not to ship, and its label shows whether it did.
-        if parcel.may_be_packed() and (kept[parcel_id] or not is_cancellation):
+        if parcel.may_be_packed() and (kept[parcel_id] or not isinstance(event, orders.LinesCancelled)):
             changes += request_check(view, number, "removal", removed, context)
     return changes + update_backorders(view, event.backorders, context)
 

@@ -8,7 +8,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.scheduling import AUTHORIZATION, SURPLUS
+from orderwright.domain.process.scheduling import AUTHORIZATION, EDIT, SURPLUS
 from orderwright.domain.process.steps.allocation import backordered_stock, end_plans
 from orderwright.domain.process.steps.context import (
     Context,
@@ -18,6 +18,7 @@ from orderwright.domain.process.steps.context import (
     parcel_stock,
 )
 from orderwright.domain.process.steps.custom_steps import time_out
+from orderwright.domain.process.steps.edits import finish_edit
 from orderwright.domain.process.steps.surplus_acceptance import accept_owed
 from orderwright.domain.process.warehouse_selection import Warehouse
 
@@ -29,7 +30,9 @@ def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[st
 
 
 def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Complete a cancellation, or cancel the plans for units that have left in another parcel."""
+    """Complete a cancellation or an edit, or cancel the plans for units that have left in another parcel."""
+    if key.part == EDIT:
+        return StepResult(changes=finish_edit(view, context))
     if key.part == SURPLUS:
         return StepResult(changes=accept_owed(view, context))
     changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))

@@ -10,6 +10,7 @@ from orderwright.domain.process.steps import (
     allocation,
     cancel_and_close,
     custom_steps,
+    edits,
     manual_responses,
     notifications,
     parcels,
@@ -190,7 +191,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         failure_blocks_order=False,
     ),
     Step.CANCEL: StepDefinition(
-        description="process the cancellation",
+        description="process the cancellation or edit",
         begin=cancel_and_close.begin_cancel,
         stock_to_begin=cancel_and_close.stock_to_cancel,
         runs_while_blocked=True,
@@ -268,6 +269,21 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         runs_while_blocked=True,
         implied_by=Step.AUTHORIZE,
     ),
+    Step.SURCHARGE: StepDefinition(
+        description="take the payment for an edit",
+        dependency="payment",
+        begin=edits.begin_surcharge,
+        conclude=edits.conclude_surcharge,
+        runs_while_blocked=True,
+        failure_blocks_order=False,  # the pending edit stops the parcels
+        manual=ManualResolution(
+            build_response=edits.manual_response,
+            record_not_done=edits.record_not_done,
+            if_happened="the gateway authorized, captured or voided the payment, as the key says",
+            if_not="nothing changed at the gateway, and the edit is refused",
+        ),
+        implied_by=Step.AUTHORIZE,
+    ),
     Step.CUSTOM: StepDefinition(
         description="run a custom step",
         dependency="step",
@@ -305,5 +321,5 @@ DEPENDENCY: Mapping[Step, str] = {
 
 
 def is_payment(step: Step) -> bool:
-    """Return whether the step changes a payment at the gateway."""
-    return DEFINITIONS[step].dependency == "payment" and step not in {Step.SYNC, Step.RECOVER}
+    """Return whether the step changes the order's own payment at the gateway."""
+    return DEFINITIONS[step].dependency == "payment" and step not in {Step.SYNC, Step.RECOVER, Step.SURCHARGE}

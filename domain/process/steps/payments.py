@@ -59,8 +59,8 @@ def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
 def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if not isinstance(response, outside.RiskVerdict):
         raise unexpected_response(key, response)
-    if key.ordinal != view.order.address + 1:
-        return StepResult()  # stale result: the address has changed
+    if key.ordinal != view.order.changes + 1:
+        return StepResult()  # stale result: the address or the goods have changed
     command = orders.RecordRisk(
         decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
     )
@@ -103,7 +103,7 @@ def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResul
         return StepResult(again_after=due - context.now)
     amount = pending.amount if pending and pending.amount else outstanding_value(view)
     if ended_unseen(view, context.policy):
-        amount = value_ordered(view)
+        amount = value_ordered(view, original=True)
     token = pending.token if pending else view.order.payment_token
     command = payments.StartAuthorization(order_id=key.order_id, amount=amount, token=token, at=context.now)
     if amount.amount == 0:
@@ -255,7 +255,10 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
 def _capture_allowance(view: OrderView) -> Money:
     """Return the limit for all captures. A refunded prepayment is recorded as a capture, but paid for no goods."""
     refunded = view.payment.captured.get(fulfillment_id(view.order_id, 0))
-    return value_handed_over(view) + refunded if refunded else value_handed_over(view)
+    allowance = value_handed_over(view) + refunded if refunded else value_handed_over(view)
+    if view.order.edits:  # money that the shop collected for an edit lowers the value of parcels that are already paid
+        return Money(amount=max(allowance.amount, view.payment.captured_total()), currency=allowance.currency)
+    return allowance
 
 
 def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:

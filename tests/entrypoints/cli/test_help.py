@@ -19,7 +19,7 @@ from orderwright.entrypoints.cli.registry import app
 GROUPS = {
     "steps": {"list", "complete", "skip", "retry"},
     "rules": {"preview"},
-    "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
+    "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "edit", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
     "parcels": {
         *("list", "shipped", "short", "ready", "collected", "labels", "forms", "slips", "set-details"),

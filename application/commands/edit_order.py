@@ -1,0 +1,216 @@
+"""The command that swaps, adds and removes goods of an order before they ship."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from msgspec import structs
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.result import Effect, OrderChanged, TooLate
+from orderwright.application.commands.validation import Lines, as_units, checked_lines, positive
+from orderwright.application.submission import parse_note, parse_token
+from orderwright.application.submission.order_update_validation import parse_text
+from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import editing
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.domain.order.events import EditRequested
+from orderwright.domain.process import OrderView, edits, non_gateway_refunds
+from orderwright.domain.process.capture_amounts import value_remaining
+from orderwright.domain.process.payment_forecast import to_refund, to_release
+from orderwright.domain.process.steps.context import Changes, require_placed
+from orderwright.domain.streams import fulfillment_number, order_stream, stock_stream
+from orderwright.domain.values import Money, Units, by_line, subtract_units
+
+L = TypeVar("L", Swap, NewLine)
+
+
+@dataclass(frozen=True, kw_only=True)
+class EditOrder(OrderCommand):
+    """Swap, add and remove goods that have not shipped, all or nothing.
+
+    A worker stops the parcels, takes any second payment, and then applies the edit. If a parcel has left or the payment
+    fails, the order stays as it was and needs attention. `Order.edits` shows the outcome.
+
+    Args:
+        order_id: The shop's order ID.
+        swap: The units to replace by another SKU.
+        add: The lines to add.
+        remove: Quantities to remove by line number (from 1), such as `{2: 1}`.
+        payment: The token of the payment method for a higher total. Only the difference is charged.
+        paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`.
+        revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
+        notify: Whether to email the customer once the edit is applied.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "edit"
+    records = (EditRequested,)
+
+    swap: Sequence[Swap] = ()
+    add: Sequence[NewLine] = ()
+    remove: Lines | None = None
+    payment: str | None = field(default=None, repr=False)
+    paid_by: str | None = None
+    revision: int | None = None
+    notify: bool = False
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        if not (self.swap or self.add or self.remove):
+            raise CommandRefused("name at least one line to swap, add or remove")
+        if self.payment is not None and self.paid_by is not None:
+            raise CommandRefused("give either a payment token or who collected the money, not both", field="paid_by")
+        return {
+            "swap": tuple(_checked(line, Swap, "swap") for line in self.swap),
+            "add": tuple(_checked(line, NewLine, "add") for line in self.add),
+            "remove": checked_lines(self.remove or None),
+            "payment": None if self.payment is None else parse_token(self.payment),
+            "paid_by": None if self.paid_by is None else parse_text(self.paid_by, "paid_by"),
+            "note": parse_note(self.note),
+        }
+
+    def skus_to_read(self) -> set[str]:
+        lines: list[Swap | NewLine] = [*self.swap, *self.add]
+        return {encode_id(line.sku) for line in lines}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        self._require_editable(view)
+        edit = self._request(view, context)
+        unshipped = open_units(view.order, view.handed_over())
+        if not editing.is_possible(view.order, edit, view.handed_over()):
+            shipped = subtract_units(edit.units, unshipped)
+            raise TooLate(f"line {shipped[0].line} has shipped" if shipped else "nothing is left to ship")
+        if not (edit.lines or subtract_units(unshipped, edit.units)):
+            raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
+        edit = structs.replace(edit, due=edits.amount_due(view, structs.replace(edit, paid_by="")))
+        self._require_payment(view, edit, context)
+        edit = structs.replace(edit, out_of_stock=_out_of_stock(view, edit, context))
+        return ((order_stream(view.order_id), (edit,)),)
+
+    def effect(self, change: Transition) -> Effect:
+        view, [edit] = change.before, change.find(EditRequested)
+        applied = editing.apply(view.order, edit, view.handed_over(), edit.at)
+        edited = edits.as_edited(view, edit, edit.at)
+        before, value = value_remaining(view).amount, value_remaining(edited).amount
+        refunded = _money(view, to_refund(view, value) - (to_refund(view, before) if view.order.cancelled else 0))
+        changed = [*applied.stood_down, *(item.fulfillment_id for item in applied.reduced)]
+        return Effect(
+            units=with_skus(view, by_line(edit.units)),
+            added=tuple(structs.replace(line, sku=decode_id(line.sku)) for line in edit.lines),
+            total=applied.total,
+            surcharge=_money(view, edit.due if edit.token else 0),
+            settled=_money(view, edit.due if edit.paid_by else 0),
+            released=_money(view, to_release(view, value) - to_release(view, before)),
+            refunded=refunded,
+            refund_condition="after the rest has shipped" if refunded else "",
+            owed=_money(view, non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)),
+            out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
+            changed_parcels=tuple(sorted(map(fulfillment_number, changed))),
+            revision=edits.revision(view),
+        )
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        try:
+            edit = self._request(earlier.before, context)
+        except CommandRefused:
+            return False
+        return _is_same_request(edit, earlier.find(EditRequested)[0])
+
+    def notice(self, after: OrderView) -> str:
+        edit = after.order.edits[-1] if after.order.edits else None
+        if edit and edit.refusal:
+            return f"edit {edit.request.number} was not applied: {edit.refusal.explanation()}"
+        return "a worker applies the edit once the parcels have stopped" if after.order.editing else ""
+
+    def _require_editable(self, view: OrderView) -> None:
+        if self.revision not in {None, edits.revision(view)}:
+            raise OrderChanged(f"the order is at revision {edits.revision(view)}, not {self.revision}; review it again")
+        if view.order.editing or view.order.cancelling:
+            change = "another edit" if view.order.editing else "a cancellation"
+            raise OrderChanged(f"{change} of the order is in progress; review the order when it has finished")
+        if view.returns.link:
+            raise CommandRefused("a replacement order cannot be edited; cancel it and send another replacement")
+        if len(require_placed(view).lines) + len(self.swap) + len(self.add) > MAX_LINES:
+            raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
+
+    def _request(self, view: OrderView, context: CommandContext) -> EditRequested:
+        swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
+        add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
+        units, lines = editing.changed_lines(view.order, view.handed_over(), as_units(self.remove), swaps, add)
+        return EditRequested(
+            number=len(view.order.edits) + 1,
+            units=units,
+            lines=lines,
+            token=self.payment or "",
+            paid_by=self.paid_by or "",
+            notify=self.notify,
+            by=context.actor,
+            note=context.encrypt(view, self.note),
+            at=context.now,
+        )
+
+    def _require_payment(self, view: OrderView, edit: EditRequested, context: CommandContext) -> None:
+        total = require_placed(view).total
+        if (
+            view.process.settled
+            and editing.apply(view.order, edit, view.handed_over(), edit.at).total.amount > total.amount
+        ):
+            raise CommandRefused("money for this order was paid back outside Orderwright; submit a separate order")
+        is_paid = bool(edit.token or edit.paid_by)
+        if is_paid and not edit.due:
+            raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
+        if edit.due and not is_paid:
+            due = format_money(Money(amount=edit.due, currency=total.currency))
+            raise CommandRefused(
+                f"the edit costs {due} more than the customer has approved; give a payment token for that amount, or "
+                "say how the shop has collected it",
+                field="payment",
+            )
+        if edit.token.startswith(context.policy.paid_before) and edit.token in view.order.payment_tokens():
+            raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")
+
+
+def _checked(line: L, kind: type[L], name: str) -> L:
+    if not isinstance(line, kind):
+        raise CommandRefused(f"must contain {kind.__name__} objects", field=name)
+    limits = {"line": MAX_LINES, "quantity": MAX_QUANTITY, "amount": MAX_AMOUNT, "weight_g": MAX_WEIGHT}
+    limits["tax"] = line.amount if type(line.amount) is int else 0
+    for key, limit in limits.items():
+        value = getattr(line, key, None)
+        if value is not None and key in {"line", "quantity"}:
+            positive(value, f"{name}.{key}")
+        if value is not None and (type(value) is not int or not 0 <= value <= limit):
+            raise CommandRefused(f"must be a whole number from 0 to {limit}, not {value!r}", field=f"{name}.{key}")
+    texts = {key: parse_text(text, f"{name}.{key}") for key in ("name", "line_id") if (text := getattr(line, key, ""))}
+    return structs.replace(line, sku=validate_id(line.sku, f"{name}.sku"), **texts)
+
+
+def _out_of_stock(view: OrderView, edit: EditRequested, context: CommandContext) -> tuple[Units, ...]:
+    """Return the added units that no warehouse has now, counting those that the edit frees."""
+    available = {}
+    for sku in {line.sku for line in edit.lines}:
+        stocks = [context.stock[stock_stream(warehouse.id, sku)] for warehouse in context.warehouses]
+        available[sku] = sum(max(0, stock.available_to(view.order_id)) for stock in stocks)
+        available[sku] += sum(item.quantity for item in edit.units if item.sku == sku)
+    missing = []
+    for line in edit.lines if context.warehouses else ():
+        taken = line.quantity if line.digital else min(line.quantity, available[line.sku])
+        available[line.sku] -= taken
+        if taken < line.quantity:
+            missing.append(Units(line=line.number, sku=line.sku, quantity=line.quantity - taken))
+    return tuple(missing)
+
+
+def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
+    return all(
+        getattr(first, name) == getattr(second, name) for name in ("units", "lines", "token", "paid_by", "notify")
+    )
+
+
+def _money(view: OrderView, amount: int) -> Money | None:
+    return Money(amount=amount, currency=require_placed(view).total.currency) if amount > 0 else None

@@ -1,0 +1,128 @@
+"""Business rules for editing an order. An edit cancels units and appends lines, so existing lines never change."""
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from msgspec import Struct
+from msgspec.structs import asdict, replace
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.cancellation import open_units, select_units
+from orderwright.domain.order.events import EditRequested, OrderEdited, SettledElsewhere
+from orderwright.domain.order.state import Order
+from orderwright.domain.values import OrderLine, Units, add_units, by_line, subtract_units
+
+
+class Swap(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Replace units of a line by another SKU.
+
+    Attributes:
+        line: The line's number.
+        sku: The new SKU.
+        name: The new product's name.
+        quantity: The number of units. By default, all that have not shipped.
+        amount: The new price of all these units with tax, in minor units. By default, their price, tax and discount stay.
+        tax: The tax that `amount` includes.
+    """
+
+    line: int
+    sku: str
+    name: str = ""
+    quantity: int | None = None
+    amount: int | None = None
+    tax: int = 0
+
+
+class NewLine(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A line to add to an order.
+
+    Attributes:
+        amount: The price of all its units with tax, in minor units.
+        tax: The tax that `amount` includes.
+        weight_g: The weight of all its units.
+        line_id: The shop's own ID of the line.
+    """
+
+    sku: str
+    quantity: int
+    amount: int
+    name: str = ""
+    tax: int = 0
+    weight_g: int = 0
+    line_id: str = ""
+
+
+def changed_lines(
+    order: Order, handed_over: frozenset[str], remove: Sequence[Units], swaps: Sequence[Swap], add: Sequence[NewLine]
+) -> tuple[tuple[Units, ...], tuple[OrderLine, ...]]:
+    """Return the units that the edit cancels and the lines that it appends. Raises `CommandRefused`.
+
+    The result may name units that have shipped.
+    """
+    lines = {line.number: line for line in order.placed.lines} if order.placed else {}
+    for number in {item.line for item in remove} | {swap.line for swap in swaps}:
+        if number not in lines:
+            raise CommandRefused(f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}")
+    if add and all(line.digital for line in lines.values()):
+        raise CommandRefused("the order has only digital goods, so nothing can be added for shipping", field="add")
+    removed = add_units((), [replace(item, sku=lines[item.line].sku) for item in remove])
+    unshipped, edit, added = by_line(open_units(order, handed_over)), len(order.edits) + 1, list[OrderLine]()
+    for number, swap in enumerate(swaps, max(lines) + 1):
+        line, taken = lines[swap.line], by_line(removed)[swap.line]
+        kept = line.quantity - by_line(order.cancelled)[line.number] - taken
+        quantity = swap.quantity or max(unshipped[line.number] - taken, 0) or kept or 1
+        added.append(_swapped(line, swap, kept, quantity, number=number, edit=edit))
+        removed = add_units(removed, [Units(line=line.number, sku=line.sku, quantity=quantity)])
+    first = max(lines) + len(added) + 1
+    added += [OrderLine(number=number, edit=edit, **asdict(line)) for number, line in enumerate(add, first)]
+    for item in removed:
+        if item.quantity > (kept := lines[item.line].quantity - by_line(order.cancelled)[item.line]):
+            raise CommandRefused(f"line {item.line} has {kept} unit(s) that are not cancelled or replaced")
+    return removed, tuple(added)
+
+
+def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int, **numbers: int) -> OrderLine:
+    """Return the line that replaces the last `quantity` of the `kept` units. Their values move to it exactly."""
+    if swap.sku == line.sku and swap.amount is None:
+        raise CommandRefused(f"line {line.number} already has this SKU", field="swap")
+
+    def part(total: int) -> int:
+        return total * kept // line.quantity - total * (kept - quantity) // line.quantity
+
+    swapped = replace(
+        line,
+        sku=swap.sku,
+        name=swap.name or (line.name if swap.sku == line.sku else ""),
+        quantity=quantity,
+        replaces=line.replaces or line.number,
+        **{name: part(getattr(line, name)) for name in ("amount", "tax", "discount", "share", "weight_g")},
+        **numbers,
+    )
+    return swapped if swap.amount is None else replace(swapped, amount=swap.amount, tax=swap.tax, discount=0, share=0)
+
+
+def is_possible(order: Order, edit: EditRequested, handed_over: frozenset[str]) -> bool:
+    """Return whether the order still has units to ship, including all that the edit removes."""
+    unshipped = open_units(order, handed_over)
+    return bool(unshipped) and not subtract_units(edit.units, unshipped)
+
+
+def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: datetime) -> OrderEdited:
+    """Return the event that applies a possible edit. It removes units in the same sequence as a cancellation."""
+    placed = order.placed
+    assert placed is not None  # noqa: S101 - it has an edit
+    open_assignments = [item for item in order.assignments if item.fulfillment_id not in handed_over]
+    selection = select_units(edit.units, order.to_plan(), order.backorders, open_assignments)
+    cancelled, removed = by_line(order.cancelled), by_line(edit.units)
+    total = placed.total.amount + sum(line.amount for line in edit.lines)
+    for line in placed.lines:
+        kept = line.quantity - cancelled[line.number]
+        total -= line.amount * kept // line.quantity - line.amount * (kept - removed[line.number]) // line.quantity
+    return OrderEdited(
+        **asdict(selection),
+        number=edit.number,
+        lines=edit.lines,
+        total=replace(placed.total, amount=total),
+        settled=SettledElsewhere(by=edit.paid_by, amount=edit.due) if edit.paid_by else None,
+        at=at,
+    )

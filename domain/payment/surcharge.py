@@ -1,0 +1,79 @@
+"""The second payment that an order edit needs if it raises the total.
+
+A surcharge is authorized and captured at once, on its own payment, so a failure cannot harm the order's authorization.
+It is recorded with the ordinary payment events, whose keys mark it: `ORDER:surcharge-EDIT:auth:1`. Once captured, it
+pays for the next parcels and can be refunded, like an external capture.
+"""
+
+from datetime import datetime
+from typing import Literal
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from orderwright.domain.payment import events
+from orderwright.domain.payment.events import Operation, PaymentEvent
+from orderwright.domain.values import Money
+
+_MARK = ":surcharge-"
+_KEY_NAMES = {"authorize": "auth", "capture": "capture", "void": "void"}
+
+
+class Surcharge(Struct, frozen=True, kw_only=True):
+    """The state of one edit's payment. `open` is the pending call, and `calls` counts the calls that were started.
+
+    `status` is `authorized` until a capture starts, `uncapturable` until the void that follows a failed capture, and
+    `failed` once the payment has ended without money. `code` is the gateway's reason.
+    """
+
+    amount: Money
+    status: Literal["started", "authorized", "captured", "uncapturable", "failed"] = "started"
+    open: Operation | None = "authorize"
+    open_key: str = ""
+    open_since: datetime | None = None
+    calls: int = 0
+    reference: str = ""
+    code: str = ""
+
+    def is_settled(self) -> bool:
+        """Return whether the payment needs no further call."""
+        return self.status in {"captured", "failed"}
+
+
+def key_of(order_id: str, edit: int, operation: Operation) -> str:
+    """Return the idempotency key of a call for this edit's payment."""
+    return f"{order_id}{_MARK}{edit}:{_KEY_NAMES[operation]}:1"
+
+
+def edit_of(event: object) -> int:
+    """Return the number of the edit to whose payment an event belongs, or 0 for any other event."""
+    key = getattr(event, "key", "")
+    return int(key.partition(_MARK)[2].partition(":")[0]) if _MARK in key else 0
+
+
+def capture_id(order_id: str, edit: int) -> str:
+    """Return the ID that refunds of this payment have as their `fulfillment_id`."""
+    return f"{order_id}+s{edit}+0"
+
+
+def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: PLR0911 - one case per event
+    """Return the state after applying an event for which `edit_of` is not 0."""
+    if isinstance(event, events.AuthorizationStarted):
+        return Surcharge(amount=event.amount, open_key=event.key, open_since=event.at, calls=1)
+    assert surcharge is not None  # noqa: S101 - the authorization comes first
+    ended = replace(surcharge, open=None)
+    match event:
+        case events.CaptureStarted() | events.VoidStarted():
+            operation: Operation = "void" if isinstance(event, events.VoidStarted) else "capture"
+            return replace(ended, open=operation, open_key=event.key, open_since=event.at, calls=ended.calls + 1)
+        case events.Authorized():
+            status: Literal["captured", "authorized"] = "captured" if event.taken else "authorized"
+            return replace(ended, status=status, reference=event.reference, amount=event.amount)
+        case events.Captured():
+            return replace(ended, status="captured")
+        case events.CaptureFailed() | events.OperationNotDone(operation="capture"):
+            return replace(ended, status="uncapturable", code=getattr(event, "code", "not_done"))
+        case events.AuthorizationDeclined() | events.Voided() | events.VoidFailed() | events.OperationNotDone():
+            return replace(ended, status="failed", code=ended.code or getattr(event, "code", "not_done"))
+        case _:
+            return surcharge

@@ -1,0 +1,155 @@
+"""The steps that take the second payment of an order edit, and that apply or refuse the edit."""
+
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import Incident
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import editing
+from orderwright.domain.order.events import EditRefused
+from orderwright.domain.payment.surcharge import Surcharge, capture_id, key_of
+from orderwright.domain.process import edits
+from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.steps.allocation import end_plans
+from orderwright.domain.process.steps.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    external_call,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.streams import order_stream, payment_stream
+from orderwright.domain.values import Money
+
+ALREADY_USED = "payment_already_used"
+
+
+def finish_edit(view: OrderView, context: Context) -> Changes:
+    """Apply the pending edit to the order, its parcels and the stock, or refuse all of it."""
+    edit, action, stream = view.order.editing, edits.next_action(view), order_stream(view.order_id)
+    assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
+    if action != "apply":
+        surcharge = view.payment.surcharges.get(edit.number)
+        code = surcharge.code if surcharge and action == "payment_failed" else ""
+        return ((stream, (EditRefused(number=edit.number, reason=action, code=code, at=context.now),)),)
+    changes: Changes = ((stream, (editing.apply(view.order, edit, view.handed_over(), context.now),)),)
+    return changes + end_plans(view, changes, context)
+
+
+def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Authorize the payment, then capture it, or void it if the edit can no longer be applied."""
+    edit, surcharge = view.order.edits[key.part - 1].request, view.payment.surcharges.get(key.part)
+    changes = () if surcharge and surcharge.open else _record(view, _start(view, key.part, surcharge, context))
+    surcharge = after(view, changes).payment.surcharges[key.part]
+    call = surcharge.open_key
+    request: outside.Request
+    match surcharge.open:
+        case "authorize":
+            request = outside.AuthorizePayment(
+                key=call, order_id=view.order_id, amount=surcharge.amount, token=edit.token
+            )
+        case "capture":
+            request = outside.CapturePayment(
+                key=call, authorization=surcharge.reference, amount=surcharge.amount, last=True
+            )
+        case _:
+            request = outside.VoidPayment(key=call, authorization=surcharge.reference)
+    return external_call(changes, request, surcharge.open_since, context)
+
+
+def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
+    order_id, now = view.order_id, context.now
+    if surcharge is None:
+        edit = view.order.edits[number - 1].request
+        amount = Money(amount=edits.amount_due(view, edit), currency=require_placed(view).total.currency)
+        key = key_of(order_id, number, "authorize")
+        return payments.AuthorizationStarted(key=key, ordinal=1, amount=amount, token=edit.token, at=now)
+    if surcharge.status == "authorized" and not view.order.cancelling and edits.next_action(view) == "charge":
+        return payments.CaptureStarted(
+            key=key_of(order_id, number, "capture"),
+            ordinal=1,
+            fulfillment_id=capture_id(order_id, number),
+            amount=surcharge.amount,
+            last=True,
+            at=now,
+        )
+    return payments.VoidStarted(key=key_of(order_id, number, "void"), ordinal=1, at=now)
+
+
+def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    surcharge = view.payment.surcharges.get(key.part)
+    if surcharge is None or surcharge.open is None or surcharge.calls != key.ordinal:
+        return StepResult()
+    call, now, payment_id = surcharge.open_key, context.now, capture_id(view.order_id, key.part)
+    event: payments.PaymentEvent
+    match surcharge.open, response:
+        case "authorize", outside.PaymentAuthorized() | outside.PaymentCaptured():
+            event = _authorized(view, surcharge, response, context)
+        case "authorize", outside.PaymentDeclined(code=code, hard=hard):
+            event = payments.AuthorizationDeclined(key=call, code=code, kind="hard" if hard else "soft", at=now)
+        case "capture", outside.PaymentCaptured(reference=reference, amount=amount):
+            _require_amount(surcharge, amount)
+            event = payments.Captured(key=call, fulfillment_id=payment_id, reference=reference, amount=amount, at=now)
+        case "capture", outside.Refused(code=code):
+            event = payments.CaptureFailed(key=call, fulfillment_id=payment_id, code=code, at=now)
+        case "void", outside.PaymentVoided(reference=reference):
+            event = payments.Voided(key=call, reference=reference, amount=surcharge.amount, at=now)
+        case "void", outside.Refused(code=code):
+            event = payments.VoidFailed(key=call, code=code, at=now)
+        case _:
+            raise unexpected_response(key, response)
+    return StepResult(changes=_record(view, event))
+
+
+def _authorized(
+    view: OrderView,
+    surcharge: Surcharge,
+    response: outside.PaymentAuthorized | outside.PaymentCaptured,
+    context: Context,
+) -> payments.PaymentEvent:
+    """Accept the payment. One that the shop's checkout has captured counts with whatever amount it has."""
+    key, now = surcharge.open_key, context.now
+    if response.reference in view.payment.references():  # counting it again would ship goods unpaid
+        return payments.AuthorizationDeclined(key=key, code=ALREADY_USED, kind="soft", at=now)
+    if isinstance(response, outside.PaymentCaptured):
+        reference = response.reference
+        return payments.Authorized(
+            key=key, reference=reference, amount=response.amount, expires_at=now, at=now, taken=reference
+        )
+    _require_amount(surcharge, response.amount)
+    return payments.Authorized(
+        key=key, reference=response.reference, amount=response.amount, expires_at=response.expires_at, at=now
+    )
+
+
+def _require_amount(surcharge: Surcharge, amount: Money) -> None:
+    if amount != surcharge.amount:
+        raise Incident(
+            f"the gateway reports {format_money(amount)} instead of {format_money(surcharge.amount)} "
+            f"(key {surcharge.open_key})"
+        )
+
+
+def manual_response(view: OrderView, key: JobKey, reference: str, context: Context) -> outside.Answer:
+    """Build the response to the pending call from the reference that an operator entered."""
+    surcharge = view.payment.surcharges[key.part]
+    if surcharge.open == "authorize":
+        expires_at = context.now + context.policy.authorization_life
+        return outside.PaymentAuthorized(reference=reference, amount=surcharge.amount, expires_at=expires_at)
+    if surcharge.open == "capture":
+        return outside.PaymentCaptured(reference=reference, amount=surcharge.amount)
+    return outside.PaymentVoided(reference=reference)
+
+
+def record_not_done(view: OrderView, key: JobKey, _reference: str, context: Context) -> Changes:
+    """Record an operator's confirmation that the pending call had no effect. The edit is then refused."""
+    surcharge = view.payment.surcharges[key.part]
+    if surcharge.open is None:
+        return ()
+    return _record(view, payments.OperationNotDone(key=surcharge.open_key, operation=surcharge.open, at=context.now))
+
+
+def _record(view: OrderView, event: payments.PaymentEvent) -> Changes:
+    return ((payment_stream(view.order_id), (event,)),)

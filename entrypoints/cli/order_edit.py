@@ -1,0 +1,107 @@
+"""`orderwright orders edit`: swap, add and remove goods before they ship."""
+
+import re
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.domain.currencies import EXPONENTS
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.id_arguments import parse_id
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.orders import app
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, parse_lines, report
+
+if TYPE_CHECKING:
+    from orderwright.domain.order.editing import NewLine, Swap
+
+_SWAP = re.compile(r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?P<sku>.+?)(?::(?P<amount>[0-9.,]+))?")
+_ADD = re.compile(r"(?P<sku>.+):(?P<quantity>[0-9]{1,9}):(?P<amount>[^:]+)")
+
+
+@command(app, "edit")
+def edit(  # noqa: PLR0913 - one argument per option
+    cli: Cli,
+    *,
+    order_id: Annotated[str, typer.Argument(metavar="ORDER", help="order ID")],
+    swap: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="LINE:SKU",
+            help="replace the line's unshipped units at the same price; 2x1:SKU replaces one unit of line 2, and "
+            "2:SKU:29.90 sets the price of all replaced units; repeatable",
+        ),
+    ] = None,
+    add: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="SKU:QUANTITY:AMOUNT", help="add a line; AMOUNT is the price of all its units; repeatable"
+        ),
+    ] = None,
+    remove: Annotated[list[str] | None, typer.Option(metavar="LINE:QUANTITY", help="remove units; repeatable")] = None,
+    payment: Annotated[
+        str | None, typer.Option(metavar="TOKEN", help="charge a higher total's difference to this payment method")
+    ] = None,
+    paid_by: Annotated[
+        str | None, typer.Option(metavar="NAME", help="how the shop collected the difference, such as 'Bank transfer'")
+    ] = None,
+    revision: Annotated[
+        int | None, typer.Option(help="refuse the edit if the order has changed since this revision (see --dry-run)")
+    ] = None,
+    notify: Annotated[bool, typer.Option("--notify", help="email the customer once the edit is applied")] = False,
+    note: Note = "",
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Swap, add and remove goods that have not shipped, all or nothing.
+
+    Amounts include tax and need their decimal places, such as 29.90. A worker stops the parcels, takes any second
+    payment, and applies the edit. If a parcel has left or the payment fails, the order stays as it was and needs attention.
+    """
+    from orderwright.application.commands.edit_order import EditOrder
+
+    with cli.runtime() as runtime:
+        handler = runtime.handler(dry_run=dry_run)
+        currency = handler.currency(parse_id(order_id, "ORDER"))
+        request = EditOrder(
+            checked_id(order_id),
+            swap=[_parse_swap(text, currency) for text in swap or ()],
+            add=[_parse_add(text, currency) for text in add or ()],
+            remove=parse_lines(remove, "--remove"),
+            payment=payment,
+            paid_by=paid_by,
+            revision=revision,
+            notify=notify,
+            note=note,
+        )
+        result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
+    return report(cli, request.order_id, result, dry_run=dry_run)
+
+
+def _parse_swap(text: str, currency: str) -> "Swap":
+    from orderwright.domain.order.editing import Swap
+
+    if not (match := _SWAP.fullmatch(text)):
+        raise Usage(f"--swap {text}: expected LINE:SKU or LINE:SKU:AMOUNT, such as 1:SHIRT-L")
+    amount = _parse_amount(match["amount"], currency, f"--swap {text}") if match["amount"] else None
+    quantity = int(match["quantity"]) if match["quantity"] else None
+    return Swap(line=int(match["line"]), sku=match["sku"], quantity=quantity, amount=amount)
+
+
+def _parse_add(text: str, currency: str) -> "NewLine":
+    from orderwright.domain.order.editing import NewLine
+
+    if not (match := _ADD.fullmatch(text)):
+        raise Usage(f"--add {text}: expected SKU:QUANTITY:AMOUNT, such as SOCKS:2:9.90")
+    amount = _parse_amount(match["amount"], currency, f"--add {text}")
+    return NewLine(sku=match["sku"], quantity=int(match["quantity"]), amount=amount)
+
+
+def _parse_amount(text: str, currency: str, option: str) -> int:
+    from orderwright.application.amounts import parse_exact_decimal
+
+    if (amount := parse_exact_decimal(text, currency)) is None:
+        places = EXPONENTS[currency]
+        raise Usage(f"{option}: write the amount in {currency} with {places} decimal places, such as {5:.{places}f}")
+    return amount
