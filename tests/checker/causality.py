@@ -9,7 +9,7 @@ from tests.checker.verdict import Findings
 Positions = dict[tuple[str, str], int]
 PREPAID_PREFIXES = ("pi_", "cs_")
 """Prefixes of Stripe tokens for payments that were already made at checkout."""
-_ADDITIONS = ("SentAnyway", "UnitsRestored")
+_ADDITIONS = ("SentAnyway", "UnitsRestored", "UnitsAdded")
 """The events that add units to a parcel after its first allocation."""
 
 
@@ -17,7 +17,7 @@ def causes_come_first(evidence: Evidence) -> Findings:
     for order_id, events in evidence.orders.items():
         model, positions = OrderModel(order_id), Positions()
         for event in events:
-            rule = _RULES.get(event.type)
+            rule = _requires_pending_edit if event.surcharge else _RULES.get(event.type)
             for problem in rule(event, model, positions) if rule else ():
                 yield order_id, f"{event.type} at {event.position} {problem}"
             model.apply(event)
@@ -48,6 +48,33 @@ def _requires_risk_check(event: Event, model: OrderModel, positions: Positions) 
     yield from _requires_active_order(event, model, positions)
 
 
+def _requires_pending_edit(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    """Check that a surcharge is for the pending edit, and at most what the customer approved for it."""
+    if event.type not in ("AuthorizationStarted", "CaptureStarted"):
+        return
+    edit = model.editing or {}
+    if edit.get("number") != event.surcharge or "token" not in edit:
+        yield f"although edit {event.surcharge} waits for no payment"
+    elif event.data["amount"]["amount"] > edit["due"] or event.data.get("token", edit["token"]) != edit["token"]:
+        yield f"is not the payment of {edit['due']} that the customer approved"
+
+
+def _requires_editable_units(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    """Check that an edit removes only unshipped units, appends its lines, and moves the total by their values."""
+    removed, kept, lines = by_line(event.data["units"]), model.ordered - model.cancelled, model.placed["lines"]
+    if late := removed - (kept - model.shipped()):
+        yield f"removes {dict(late)}, which have shipped or were cancelled"
+    if any(line["number"] <= max(model.ordered) for line in event.data["lines"]):
+        yield "changes an existing line"
+    before, after = (
+        sum(line["amount"] * units[line["number"]] // line["quantity"] for line in lines)
+        for units in (kept, kept - removed)
+    )
+    total = model.placed["total"]["amount"] - before + after + sum(line["amount"] for line in event.data["lines"])
+    if event.data["total"]["amount"] != total:
+        yield f"has the total {event.data['total']['amount']}, expected {total}"
+
+
 def _requires_authorization(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     if model.authorized is None:
         yield "before the payment was authorized"
@@ -55,6 +82,10 @@ def _requires_authorization(event: Event, model: OrderModel, positions: Position
         return  # an empty plan only lets other orders move ahead in the backorder queue
     if event.type in ("LabelStarted", "HandOverStarted", "PickStarted") and model.unknown:
         yield "while the outcome of a payment is unknown"
+    if model.editing:
+        yield "while an edit is pending"
+    if model.edits and model.risk is None:
+        yield "before the risk of the edited order was assessed"
     yield from _requires_active_order(event, model, positions)
 
 
@@ -106,9 +137,12 @@ def _requires_handover(event: Event, model: OrderModel, positions: Positions) ->
 
 
 def _requires_assignment(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
-    """Check that the order has assigned the units which a parcel accepts or gets back."""
-    kept = model.parcel_of(event).units if event.type == "UnitsRestored" else []
-    if by_line(model.assigned.get(event.subject, {}).get("units", [])) != by_line([*kept, *event.data["units"]]):
+    """Check that the order has assigned the units which a parcel accepts, gains or gets back."""
+    kept = [] if event.type == "ShipmentAccepted" else model.parcel_of(event).units
+    assigned = by_line(model.assigned.get(event.subject, {}).get("units", []))
+    contents = by_line([*kept, *event.data["units"]])
+    # Units that an edit added can follow the restored ones in the same append.
+    if contents - assigned or (assigned - contents and not (model.edits and event.type == "UnitsRestored")):
         yield "is not in the plan"
 
 
@@ -124,7 +158,7 @@ def _requires_completion(event: Event, model: OrderModel, positions: Positions) 
     if any(remaining.values()):
         yield f"with units that are neither delivered nor cancelled: {dict(remaining)}"
     arrived = [parcel for parcel in active if parcel.state == "delivered"]
-    complete = len(arrived) == len(active) and not model.cancelled.total()
+    complete = len(arrived) == len(active) and not model.cancelled - model.edited_out
     outcome = (
         "cancelled"
         if not active
@@ -152,6 +186,8 @@ _RULES: dict[str, Callable[[Event, OrderModel, Positions], Iterator[str]]] = {
     "StockShipped": _requires_handover,
     "ShipmentAccepted": _requires_assignment,
     "UnitsRestored": _requires_assignment,
+    "UnitsAdded": _requires_assignment,
+    "OrderEdited": _requires_editable_units,
     "OrderClosed": _requires_completion,
     "OutcomeCorrected": _requires_completion,
 }

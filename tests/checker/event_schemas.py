@@ -23,6 +23,7 @@ LINE_2 = {
     "digital?": "flag",
     "line_id?": "nonblank",
 }
+EDIT_LINE = {**LINE_2, "edit": "count", "replaces?": "count"}
 ADDRESS = {
     "name": "nonblank",
     "street": "nonblank",
@@ -51,7 +52,7 @@ REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "ot
 STEPS = {
     *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "cancel", "void"),
     *("refund", "refund_label", "return_label", "pick", "ship", "stand_down", "sync", "recover", "expire", "close"),
-    *("custom", "undo"),
+    *("custom", "undo", "surcharge"),
 }
 RUN = {"step": STEPS, "part": "amount", "ordinal": "count"}
 ENCRYPTED = {"owner": "key", "text": "nonblank"}
@@ -109,6 +110,36 @@ SHAPES: dict[str, dict[str, Any]] = {
         "stood_down": ["fulfillment"],
         "reason": REASONS,
         "at": "timestamp",
+    },
+    "EditRequested": {
+        "number": "count",
+        "units": [UNITS],
+        "lines": [EDIT_LINE],
+        "by": "nonblank",
+        "note": "text or encrypted",
+        "at": "timestamp",
+        "due?": "count",
+        "token?": "nonblank",
+        "paid_by?": "nonblank",
+        "notify?": "flag",
+        "out_of_stock?": [UNITS],
+    },
+    "OrderEdited": {
+        "number": "count",
+        "units": [UNITS],
+        "lines": [EDIT_LINE],
+        "total": MONEY,
+        "stood_down": ["fulfillment"],
+        "at": "timestamp",
+        "reduced?": [ASSIGNMENT],
+        "backorders?": [BACKORDER],
+        "settled?": {"by": "nonblank", "amount": "count"},
+    },
+    "EditRefused": {
+        "number": "count",
+        "reason": {"too_late", "payment_failed", "payment_changed"},
+        "at": "timestamp",
+        "code?": "nonblank",
     },
     "PaymentTokenChanged": {"token": "nonblank", "by": "nonblank", "at": "timestamp"},
     "ShippingAddressChanged": {"person": ENCRYPTED, "country": "country", "by": "nonblank", "at": "timestamp"},
@@ -212,12 +243,14 @@ SHAPES: dict[str, dict[str, Any]] = {
         "at": "timestamp",
     },
     "CheckRequested": {
-        "cause": {"shortage", "removal", "delay", "count", "deduction", "undeducted"},
+        "cause": {"shortage", "removal", "addition", "delay", "count", "deduction", "undeducted"},
         "units": [UNITS],
         "at": "timestamp",
     },
     "ContentsConfirmed": {"by": "nonblank", "at": "timestamp"},
     "UnitsRestored": {"units": [UNITS], "at": "timestamp"},
+    "UnitsAdded": {"units": [UNITS], "at": "timestamp"},
+    "LabelOutdated": {"at": "timestamp"},
     "DeliveryWithdrawn": {"unbilled": "flag", "by": "nonblank", "at": "timestamp"},
     "UnitsSplitOff": {"units": [UNITS], "at": "timestamp"},
     "HandOverStarted": INTENT,
@@ -460,7 +493,7 @@ META = {
 }
 
 _KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
-_FULFILLMENT = re.compile(rf"{_KEY.pattern}\+[1-9]\d*")
+_FULFILLMENT = re.compile(rf"{_KEY.pattern}\+([1-9]\d*|s[1-9]\d*\+0)")  # a parcel, or the payment for an edit
 
 
 def _is_integer(value: Any, minimum: int) -> bool:

@@ -47,6 +47,11 @@ class Event:
         return self.stream.partition("-")[2]
 
     @property
+    def surcharge(self) -> int:
+        """The number of the edit to whose payment the event belongs, or 0."""
+        return surcharge_of(self.data.get("key", "")) if self.category == "payment" else 0
+
+    @property
     def order_id(self) -> str:
         """The ID of the order that the event concerns, or an empty string."""
         if self.category == "letter":
@@ -60,6 +65,12 @@ class Event:
 def parse_timestamp(text: str) -> datetime:
     """Parse a timestamp in PostgreSQL's JSON format."""
     return datetime.fromisoformat(text)
+
+
+def surcharge_of(key: str) -> int:
+    """Return the number of the edit whose payment has this idempotency key, or 0 for any other key."""
+    match = re.fullmatch(r"[^:]+:surcharge-(\d+):(auth|capture|void):1", key)
+    return int(match[1]) if match else 0
 
 
 def split_fulfillment(fulfillment_id: str) -> tuple[str, int]:

@@ -9,7 +9,7 @@ from tests.checker.verdict import Findings
 
 
 def stock_is_conserved(evidence: Evidence) -> Findings:
-    restored = {(event.subject, event.meta["command_id"]) for event in evidence.of_type("UnitsRestored")}
+    restored = {(event.subject, event.meta["command_id"]) for event in evidence.of_type("UnitsRestored", "UnitsAdded")}
     for stream, events in evidence.streams.items():
         if not stream.startswith("stock-"):
             continue
@@ -74,7 +74,7 @@ def _unallocated_after(evidence: Evidence, stream: str, cause: Event) -> int:
 
 
 def _precondition_violations(event: Event, model: StockModel, restored: set[tuple[str, str]]) -> Iterator[str]:
-    """`restored` has the fulfillment ID and command ID of each `UnitsRestored`, which adds to an allocation."""
+    """`restored` has the fulfillment ID and command ID of each event that adds to an allocation."""
     fulfillment_id, quantity = event.data.get("fulfillment_id", ""), event.data.get("quantity", 0)
     is_restored = (fulfillment_id, event.meta.get("command_id")) in restored
     match event.type:
@@ -123,7 +123,7 @@ def no_order_is_overshipped(evidence: Evidence) -> Findings:
             if excess := _units_without_origin(event, model):
                 yield order_id, f"{event.type} at {event.position} has {dict(excess)} too many"
             model.apply(event)
-            if event.type in ("FulfillmentPlanned", "LinesCancelled", "AssignmentExtended"):
+            if event.type in ("FulfillmentPlanned", "LinesCancelled", "AssignmentExtended", "OrderEdited"):
                 yield from ((order_id, f"{problem} after {event.position}") for problem in _overbooked(model))
         for line, quantity in (model.shipped() - model.ordered).items():
             yield order_id, f"got {quantity} more of line {line} than was ordered"

@@ -1,9 +1,9 @@
 """Payment invariants (K10, K11): the gateway's ledger matches the events, per capture and in total."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 
-from tests.checker.evidence import Event, Evidence, Row
+from tests.checker.evidence import Event, Evidence, Row, surcharge_of
 from tests.checker.reference_model import OrderModel, fold
 from tests.checker.restores import is_among, lost_calls, lost_events, lost_voids
 from tests.checker.verdict import Findings
@@ -15,7 +15,8 @@ def captures_are_exact(evidence: Evidence) -> Findings:
     at_gateway: dict[tuple[str, str], list[Row]] = defaultdict(list)
     for row in evidence.ledger_rows("captures"):
         parcel = row["key"].partition(":")[0]
-        for paid in {parcel, *(event.data["fulfillment_id"] for event in captured.get(row["key"], ()))}:
+        parcels = {parcel, *(event.data["fulfillment_id"] for event in captured.get(row["key"], ()))}
+        for paid in () if surcharge_of(row["key"]) else parcels:
             at_gateway[row["order_id"], paid].append(row)
         if not is_among(row, lost):
             yield from ((row["reference"], problem) for problem in _capture_problems(row, models, captured))
@@ -29,7 +30,7 @@ def captures_are_exact(evidence: Evidence) -> Findings:
     for model in models.values():
         yield from _parcels_unpaid(model, at_gateway)
     yield from _check_references(evidence)
-    yield from _check_amounts(evidence)
+    yield from _check_all_amounts(evidence)
 
 
 def _check_references(evidence: Evidence) -> Findings:
@@ -65,28 +66,68 @@ def _parcels_unpaid(model: OrderModel, at_gateway: dict[tuple[str, str], list[Ro
             yield parcel.fulfillment_id, "was handed over and never captured at the gateway"
 
 
-def _check_amounts(evidence: Evidence) -> Findings:
+def _check_all_amounts(evidence: Evidence) -> Findings:
+    lost = lost_events(evidence, "capture")
+    for order_id, events in evidence.orders.items():
+        is_edited = any(event.type == "EditRequested" for event in events)
+        yield from (_check_edited_amounts if is_edited else _check_amounts)(order_id, events, lost)
+        yield from _unapproved_edits(order_id, events) if is_edited else ()
+
+
+def _unapproved_edits(order_id: str, events: Sequence[Event]) -> Findings:
+    """Check that the original total, the surcharges and what the shop collected itself cover each edit."""
+    model, approved = OrderModel(order_id), 0
+    for event in events:
+        model.apply(event)
+        if event.type == "OrderPlaced":
+            approved = model.price_of_units(model.ordered)
+        elif event.type == "OrderEdited":
+            price = model.price_of_units(model.ordered - model.cancelled)
+            if price > approved + sum(model.surcharges.values()):
+                yield order_id, f"costs {price} after edit {event.data['number']}, more than the customer has approved"
+
+
+def _check_amounts(order_id: str, events: Sequence[Event], lost: Collection[int]) -> Findings:
     """Check that each capture equals the price of its units, plus shipping for the first, in the order's currency.
 
     A capture that a restore had lost pays for the next parcels.
     """
-    lost = lost_events(evidence, "capture")
-    for order_id, events in evidence.orders.items():
-        model, paid, credit = OrderModel(order_id), list[str](), 0
-        for event in events:
-            model.apply(event)
-            credit += event.data["amount"]["amount"] if event.position in lost else 0
-            if event.type == "ParcelSettled":
-                paid.append(event.data["fulfillment_id"])
-            if event.type != "Captured":
-                continue
-            before = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
+    model, paid, credit = OrderModel(order_id), list[str](), 0
+    for event in events:
+        model.apply(event)
+        credit += event.data["amount"]["amount"] if event.position in lost else 0
+        if event.type == "ParcelSettled":
             paid.append(event.data["fulfillment_id"])
-            after = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
-            value = model.price_of(after) - model.price_of(before)
-            price, credit = {**model.placed["total"], "amount": max(value - credit, 0)}, max(credit - value, 0)
-            if event.data["amount"] != price:
-                yield event.data["fulfillment_id"], f"costs {price}, but {event.data['amount']} was captured"
+        if event.type != "Captured":
+            continue
+        before = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
+        paid.append(event.data["fulfillment_id"])
+        after = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
+        value = model.price_of(after) - model.price_of(before)
+        price, credit = {**model.placed["total"], "amount": max(value - credit, 0)}, max(credit - value, 0)
+        if event.data["amount"] != price:
+            yield event.data["fulfillment_id"], f"costs {price}, but {event.data['amount']} was captured"
+
+
+def _check_edited_amounts(order_id: str, events: Sequence[Event], lost: Collection[int]) -> Findings:
+    """Check that each capture is the price of all paid parcels, less the money held when the capture started."""
+    model, paid, collected, credit, usable = OrderModel(order_id), set[str](), 0, 0, 0
+    for event in events:
+        model.apply(event)
+        data = event.data
+        if event.position in lost or (event.surcharge and (event.type == "Captured" or data.get("taken"))):
+            credit += data["amount"]["amount"]
+        elif event.type == "RefundPromised" and data["reason"] == "not_sent":
+            credit -= sum(s["amount"]["amount"] for s in data["shares"] if s["fulfillment_id"] in model.surcharges)
+        elif event.type == "CaptureStarted" and not event.surcharge:
+            usable = credit
+        elif event.type in ("Captured", "ParcelSettled"):
+            paid.add(data["fulfillment_id"])
+            price = model.price_of(parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid)
+            due = {**model.placed["total"], "amount": max(price - collected - usable, 0)}
+            if event.type == "Captured" and data["amount"] != due:
+                yield data["fulfillment_id"], f"costs {due}, but {data['amount']} was captured"
+            collected += data["amount"]["amount"]
 
 
 def authorizations_match_events(evidence: Evidence) -> Findings:
@@ -160,7 +201,9 @@ def _matches(row: Row, events: list[Event]) -> bool:
     paid = [event.data["fulfillment_id"] for event in events]
     recorded = {(event.data["reference"], event.data["amount"]["currency"], event.order_id) for event in events}
     total = sum(event.data["amount"]["amount"] for event in events)
-    total_matches = (total, paid[0]) == (row["amount"], row["key"].partition(":")[0])
+    edit = surcharge_of(row["key"])
+    first = row["key"].partition(":")[0] + (f"+s{edit}+0" if edit else "")
+    total_matches = (total, paid[0]) == (row["amount"], first)
     return total_matches and recorded == {(row["reference"], row["currency"], row["order_id"])}
 
 

@@ -23,6 +23,7 @@ class Parcel:
         surplus: The units that left unplanned and were not accepted as a shipment, by line.
         source: The parcel in which these units left, if they were accepted as a shipment afterwards.
         untracked: The warehouse's stock is not tracked.
+        own_label: The parcel has a label from the configured carrier, which `outdated_label` says is for other contents.
     """
 
     fulfillment_id: str
@@ -42,6 +43,8 @@ class Parcel:
     surplus: Counter[int] = field(default_factory=Counter)
     source: int | None = None
     untracked: bool = False
+    own_label: bool = False
+    outdated_label: bool = False
 
     @property
     def quantity(self) -> int:
@@ -73,6 +76,9 @@ class OrderModel:
     `refunds` is keyed by refund number and fulfillment ID. `refunding` is the idempotency key of the refund in
     progress. `ships_complete` means that the parcels must wait for missing units. `declined` is the result of the
     latest authorization, and `unbilled_returns` counts the units of all returns that were requested for surplus.
+
+    `placed` has the lines and the total after all edits. `editing` is the pending edit, and `edited_out` the part of
+    `cancelled` that edits removed. `surcharges` has the captured payments for edits, which count in no other amount.
     """
 
     order_id: str
@@ -102,6 +108,10 @@ class OrderModel:
     ships_complete: bool = False
     unbilled_returns: Counter[int] = field(default_factory=Counter)
     failed_steps: list[str] = field(default_factory=list)
+    editing: Row | None = None
+    edits: int = 0
+    edited_out: Counter[int] = field(default_factory=Counter)
+    surcharges: dict[str, int] = field(default_factory=dict)
 
     @property
     def ordered(self) -> Counter[int]:
@@ -134,7 +144,7 @@ class OrderModel:
         return shipped
 
     def is_incomplete(self) -> bool:
-        """Return whether a `ship-complete` order has lost units that no parcel contains yet."""
+        """Return whether a `ship-complete` order has lost or gained units that no parcel contains yet."""
         assigned = by_line(item for assignment in self.assigned.values() for item in assignment["units"])
         return self.ships_complete and bool(self.ordered - self.cancelled - assigned)
 
@@ -170,6 +180,10 @@ class OrderModel:
         for parcel in parcels:
             for item in parcel.units:
                 units[item["line"]] += item["quantity"]
+        return self.price_of_units(units)
+
+    def price_of_units(self, units: Counter[int]) -> int:
+        """Return what the gateway collects for these quantities by line."""
         price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in self.placed["lines"])
         if units.keys() & (self.ordered.keys() - self.digital_lines or self.digital_lines):
             price += sum(charge["amount"] for charge in (self.placed["shipping"], *self.placed.get("fees", [])))
@@ -178,7 +192,7 @@ class OrderModel:
 
     def apply(self, event: Event) -> None:
         """Apply an event from any of the order's streams."""
-        change = _HANDLERS.get(event.type)
+        change = _surcharge_changed if event.surcharge else _HANDLERS.get(event.type)
         if change is not None:
             change(self, event)
         if event.category != "stock":
@@ -226,6 +240,30 @@ def _cancelled(model: OrderModel, event: Event) -> None:
     model.cancelling, model.cancel_reason = False, event.data["reason"]
     model.cancelled += by_line(event.data["units"])
     _end_plans(model, event)
+
+
+def _edit_requested(model: OrderModel, event: Event) -> None:
+    model.editing = event.data
+
+
+def _edit_ended(model: OrderModel, event: Event) -> None:
+    model.editing = None
+
+
+def _edited(model: OrderModel, event: Event) -> None:
+    data, placed = event.data, model.placed
+    settled = [*placed.get("settled", []), *([data["settled"]] if "settled" in data else [])]
+    model.placed = {**placed, "lines": placed["lines"] + data["lines"], "total": data["total"], "settled": settled}
+    model.cancelled += by_line(data["units"])
+    model.edited_out += by_line(data["units"])
+    model.editing, model.edits, model.risk = None, model.edits + 1, None
+    model.ships_complete |= bool(data["lines"] and model.parcels) and placed["policy"] == "ship-complete"
+    _end_plans(model, event)
+
+
+def _surcharge_changed(model: OrderModel, event: Event) -> None:
+    if event.type == "Captured" or event.data.get("taken"):
+        model.surcharges[f"{event.subject}+s{event.surcharge}+0"] = event.data["amount"]["amount"]
 
 
 def _extended(model: OrderModel, event: Event) -> None:
@@ -277,6 +315,29 @@ def _units_restored(model: OrderModel, event: Event) -> None:
     parcel = model.parcel_of(event)
     parcel.units = _add_units(parcel.units, event.data["units"])
     parcel.removed -= by_line(event.data["units"])
+
+
+def _units_added(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.units, parcel.outdated_label = _add_units(parcel.units, event.data["units"]), parcel.own_label
+
+
+def _units_taken_out(model: OrderModel, event: Event) -> None:
+    """Earlier releases, which had no edits, kept the label after a partial cancellation."""
+    _units_removed(model, event)
+    if model.edits:
+        _label_outdated(model, event)
+
+
+def _label_outdated(model: OrderModel, event: Event) -> None:
+    parcel = model.parcel_of(event)
+    parcel.outdated_label = parcel.own_label
+
+
+def _label_purchased(model: OrderModel, event: Event) -> None:
+    _set_parcel_state("labelled")(model, event)
+    parcel = model.parcel_of(event)
+    parcel.own_label, parcel.outdated_label = event.data.get("followed", True), False
 
 
 def _stood_down(model: OrderModel, event: Event) -> None:
@@ -454,6 +515,9 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "CancellationRequested": _cancelling,
     "CancellationRefused": _not_cancelling,
     "LinesCancelled": _cancelled,
+    "EditRequested": _edit_requested,
+    "OrderEdited": _edited,
+    "EditRefused": _edit_ended,
     "AssignmentReduced": _reduced,
     "ShippingAddressChanged": _address_changed,
     "AssignmentExtended": _extended,
@@ -478,7 +542,9 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "OutcomeUnknown": _outcome_unknown,
     "OperationNotDone": _outcome_known,
     "FulfillmentCreated": _created,
-    "LabelPurchased": _set_parcel_state("labelled"),
+    "LabelPurchased": _label_purchased,
+    "LabelOutdated": _label_outdated,
+    "UnitsAdded": _units_added,
     "PickStarted": _deadline_set,
     "ReadyForPickup": _deadline_set,
     "PickAccepted": _set_parcel_state("picking"),
@@ -492,7 +558,7 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "HandedOver": _set_parcel_state("handed_over"),
     "Delivered": _set_parcel_state("delivered"),
     "Undelivered": _undelivered,
-    "UnitsTakenOut": _units_removed,
+    "UnitsTakenOut": _units_taken_out,
     "ShortPicked": _units_removed,
     "UnitsSplitOff": _units_removed,
     "StoodDown": _stood_down,

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from tests.checker.evidence import Evidence, Row, split_fulfillment
+from tests.checker.evidence import Evidence, Row
 from tests.checker.reference_model import OrderModel, fold
 from tests.checker.restores import confirmed_refunds, is_among, lost_calls
 from tests.checker.verdict import Findings
@@ -22,13 +22,13 @@ def refunds_are_exact(evidence: Evidence) -> Findings:
 
 def _excess_refunds(model: OrderModel) -> list[str]:
     """Report parcels whose approved refunds, excluding withdrawn ones, exceed the captured amount."""
-    approved = Counter[str]()
+    approved, captured = Counter[str](), model.captured | model.surcharges
     for (_, parcel), share in model.refunds.items():
         approved[parcel] += share.amount if share.state != "withdrawn" else 0
     return [
-        f"approved refunds of {amount} exceed the {model.captured.get(parcel, 0)} captured for {parcel}"
+        f"approved refunds of {amount} exceed the {captured.get(parcel, 0)} captured for {parcel}"
         for parcel, amount in approved.items()
-        if amount > model.captured.get(parcel, 0)
+        if amount > captured.get(parcel, 0)
     ]
 
 
@@ -60,7 +60,7 @@ def _compare_with_ledger(evidence: Evidence) -> Findings:
 
 def _matches(row: Row, recorded: Row) -> bool:
     amount = {"amount": row["amount"], "currency": row["currency"]}
-    order_id = split_fulfillment(recorded["fulfillment_id"])[0]
+    order_id = recorded["fulfillment_id"].partition("+")[0]
     return (recorded["key"], recorded["amount"], order_id) == (row["key"], amount, row["order_id"])
 
 

@@ -117,7 +117,7 @@ def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
         if credit is None or credit.subject != paid:
             yield event.subject, f"amount: return {event.data['number']} has no credit on {paid}"
             continue
-        placed, units = evidence.orders[paid][0].data, by_line(event.data["units"])
+        placed, units = fold(paid, evidence.orders[paid]).placed, by_line(event.data["units"])
         price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in placed["lines"])
         due = (
             price

@@ -12,7 +12,7 @@ def payment_status(model: OrderModel) -> str:
         if any(parcel.money == status for parcel in parcels):
             return status
     if model.refunded:
-        return "refunded" if model.refunded >= captured else "partially_refunded"
+        return "refunded" if model.refunded >= captured + sum(model.surcharges.values()) else "partially_refunded"
     elsewhere = sum(parcel.settled or 0 for parcel in parcels)
     if not model.captured and not elsewhere:
         return "voided" if model.voided else "authorized"

@@ -44,6 +44,9 @@ _ORDER = """
     closed       AssignmentExtended     closed
     closed       PaymentTokenChanged    closed
     closed       OutcomeCorrected       closed
+    open         EditRequested          open
+    open         OrderEdited            open
+    open         EditRefused            open
 """
 _PAYMENT = """
     new          AuthorizationStarted   authorizing
@@ -81,6 +84,24 @@ _PAYMENT = """
     voided       AuthorizationStarted   authorizing
     unvoidable   AuthorizationStarted   authorizing
     voiding      OperationNotDone       authorized
+"""
+_SURCHARGE = """
+    new          AuthorizationStarted   authorizing
+    authorizing  Authorized             authorized
+    authorizing  AuthorizationDeclined  ended
+    authorizing  OperationNotDone       ended
+    authorizing  OutcomeUnknown         authorizing?
+    authorized   CaptureStarted         capturing
+    authorized   VoidStarted            voiding
+    capturing    Captured               ended
+    capturing    CaptureFailed          uncapturable
+    capturing    OperationNotDone       uncapturable
+    capturing    OutcomeUnknown         capturing?
+    uncapturable VoidStarted            voiding
+    voiding      Voided                 ended
+    voiding      VoidFailed             ended
+    voiding      OperationNotDone       ended
+    voiding      OutcomeUnknown         voiding?
 """
 _IDLE_STATES = ("authorized", "declined", "voided", "unvoidable")
 _ALWAYS_LEGAL = (
@@ -161,6 +182,10 @@ _FULFILLMENT = """
     refunding    CallNotDone            owed
     created      UnitsRestored          created
     labelled     UnitsRestored          labelled
+    created      UnitsAdded             created
+    labelled     UnitsAdded             labelled
+    created      LabelOutdated          created
+    labelled     LabelOutdated          labelled
     created      ShipmentAccepted       gone
     down         ShipmentAccepted       gone
     owed         ShipmentAccepted       gone
@@ -183,6 +208,8 @@ _PICKUP = """
     down         Delivered              down
     down         Undelivered            down
     created      UnitsRestored          created
+    created      UnitsAdded             created
+    created      LabelOutdated          created
     created      ShipmentAccepted       collected
     down         ShipmentAccepted       collected
 """
@@ -324,6 +351,11 @@ def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:
     if category not in _RULES:
         yield "unknown stream category"
         return
+    for edit in sorted({event.surcharge for event in events} - {0}):
+        surcharge = [event for event in events if event.surcharge == edit]
+        yield from _illegal_transitions(_table(_SURCHARGE), surcharge)
+        yield from _unpaired_results(surcharge)
+    events = [event for event in events if not event.surcharge]
     if category in _TABLES:
         events = _merge_captures(events)
         table = _PARCEL_TABLES[parcel_kind(events[0])] if category == "fulfillment" else _TABLES[category]
@@ -385,9 +417,10 @@ def _result_mismatches(started: Event, ended: Event) -> Iterator[str]:
 
 
 def _order_rules(events: Sequence[Event]) -> Iterator[str]:
-    addresses = 1 + sum(event.type == "ShippingAddressChanged" for event in events)
-    if sum(event.type == "RiskAssessed" for event in events) > addresses:
+    versions = 1 + sum(event.type in ("ShippingAddressChanged", "OrderEdited") for event in events)
+    if sum(event.type == "RiskAssessed" for event in events) > versions:
         yield "risk was assessed twice"
+    yield from _edit_rules(events)
     held: set[str] = set()
     for event in events:
         name = event.data.get("name") or event.data.get("reason", "")
@@ -402,6 +435,23 @@ def _order_rules(events: Sequence[Event]) -> Iterator[str]:
         if event.type == "CancellationRequested" and "units" not in event.data:
             held.clear()
         held = held | {name} if event.type == "HoldPlaced" else held - {name}
+
+
+def _edit_rules(events: Sequence[Event]) -> Iterator[str]:
+    """Check that edits are numbered, never overlap, and are applied as requested or refused before the order closes."""
+    pending, count = None, 0
+    for event in events:
+        if pending and event.type in ("EditRequested", "OrderClosed"):
+            yield f"{event.type} while edit {count} is pending"
+        if event.type == "EditRequested":
+            pending, count = event.data, count + 1
+            if event.data["number"] != count:
+                yield f"edit {count} has the number {event.data['number']}"
+        elif event.type in ("OrderEdited", "EditRefused"):
+            names = event.data.keys() & {"number", "units", "lines"}
+            if pending is None or any(event.data[name] != pending[name] for name in names):
+                yield f"{event.type} (version {event.version}) does not match a pending edit"
+            pending = None
 
 
 def _payment_rules(events: Sequence[Event]) -> Iterator[str]:

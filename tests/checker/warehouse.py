@@ -59,10 +59,13 @@ def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
         yield "while the ship-complete order is missing units"
     if event.type in ("PickStarted", "HandOverStarted") and model.owed_surplus():
         yield "while units that the order has yet to ship have already left"
-    if event.type == "StandDownStarted" and not (model.holds or model.cancelling or model.address_changed):
+    if event.type in ("PickStarted", "HandOverStarted") and model.parcel_of(event).outdated_label:
+        yield "with a label that was bought for other contents"
+    is_stopped = model.holds or model.cancelling or model.editing or model.address_changed
+    if event.type == "StandDownStarted" and not is_stopped:
         has_surplus = any(parcel.surplus for parcel in model.parcels.values())
         if not (has_surplus or model.is_incomplete()):
-            yield "without a hold, cancellation, address change, surplus or missing unit"
+            yield "without a hold, cancellation, edit, address change, surplus or missing unit"
 
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:

@@ -7,7 +7,6 @@ import pytest
 from orderwright import CommandRefused
 from orderwright import commands as c
 from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
 from orderwright.domain.process.edits import revision
@@ -26,7 +25,7 @@ def shop():
         for sku, quantity in {"cup": 3, "pot": 1, "big-pot": 1, "lid": 2}.items():
             shop.receive(sku, quantity)
         yield shop
-        assert list(reconcile_stock(shop.store)) == []
+        assert shop.violations() == []
         assert [job.last_error for job in shop.store.runs() if job.state == "dead"] == []
 
 

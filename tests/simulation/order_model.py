@@ -30,6 +30,7 @@ class Parcel:
     `sent_anyway`: the parcel shipped although it was cancelled.
     `removed`: the units that were cancelled or taken out, and have not left.
     `surplus`: the units that left unplanned, and were not accepted as a shipment.
+    `outdated`: the label was bought for other contents.
     `to_deduct`: how many units left, except those that a person was asked to write off.
     """
 
@@ -45,6 +46,7 @@ class Parcel:
     removed: Counter[str] = field(default_factory=Counter)
     surplus: Counter[str] = field(default_factory=Counter)
     to_deduct: int = 0
+    outdated: bool = False
 
     def is_shipped(self) -> bool:
         """Return whether a handover to the carrier has been recorded."""
@@ -386,6 +388,7 @@ def _call_started(states: str, action: str, *, compensating: bool = False) -> Ca
             require(not order.is_blocked(), f"{action} despite a dead-lettered run")
             require(not order.payment_unknown, f"{action} while the outcome of a payment is unknown")
             require(not order.is_incomplete(), f"{action} while the ship-complete order is missing units")
+            require(not parcel.outdated, f"{action} with a label that was bought for other contents")
         require(
             not parcel.pending_key and parcel.state in states.split(),
             f"{action} while {parcel.state} {parcel.pending_key}",
@@ -518,6 +521,17 @@ def _units_removed(order: Order, name: str, event: Any) -> None:
         require(parcel.units[units.sku] >= 0, "more units removed than the parcel contained")
 
 
+def _units_cancelled(order: Order, name: str, event: Any) -> None:
+    _units_removed(order, name, event)
+    order.parcels[name].outdated = order.parcels[name].state != "created"
+
+
+def _label_outdated(order: Order, name: str, _: Any) -> None:
+    parcel = order.parcels[name]
+    require(parcel.state == "labeled" and not parcel.pending_key, f"label outdated while {parcel.state}")
+    parcel.outdated = parcel.label_refund_due = True
+
+
 def _parcel_cancelled(order: Order, name: str, _: Any) -> None:
     parcel = order.parcels[name]
     require(
@@ -533,7 +547,10 @@ def _parcel_cancelled(order: Order, name: str, _: Any) -> None:
 def _label_settled(order: Order, name: str, event: Any) -> None:
     _call_finished()(order, name, event)
     require(order.parcels[name].label_refund_due, "label refunded although no refund was due")
-    order.parcels[name].label_refund_due = False
+    parcel = order.parcels[name]
+    parcel.label_refund_due = False
+    if parcel.state == "labeled":
+        parcel.state, parcel.tracking, parcel.outdated = "created", "", False
 
 
 def _number(name: str) -> int:
@@ -618,10 +635,11 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "UnitsRestored": _units_restored,
     "UnitsSplitOff": _units_removed,
     "Delivered": _delivered,
-    "UnitsTakenOut": _units_removed,
+    "UnitsTakenOut": _units_cancelled,
+    "LabelOutdated": _label_outdated,
     "ShortPicked": _units_removed,
     "StoodDown": _parcel_cancelled,
-    "LabelRefundStarted": _call_started("cancelled shipped delivered", "refunded", compensating=True),
+    "LabelRefundStarted": _call_started("labeled cancelled shipped delivered", "refunded", compensating=True),
     "LabelRefunded": _label_settled,
     "LabelRefundFailed": _label_settled,
     "StepSucceeded": _succeeded,

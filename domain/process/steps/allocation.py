@@ -96,14 +96,14 @@ def _complete_waiting_parcels(
         parcel, part = view.fulfillments[number], remaining.get(warehouse, ())
         restored = common_units(part, parcel.missing) if order.delays_parcels else ()
         new = tuple([item for item in subtract_units(part, restored) if item.line in new_lines])
-        if units := add_units(restored, new):
-            remaining[warehouse] = subtract_units(part, units)
-            added = orders.Assignment(
-                fulfillment_id=fulfillment_id(view.order_id, number), warehouse=warehouse, units=units
-            )
-            extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
-            changes += on_order(after(view, changes), extend)
-            changes += () if parcel.is_untracked() else _allocate_stock(view, added, context, additional=True)
+        if not (units := add_units(restored, new)):
+            continue
+        remaining[warehouse] = subtract_units(part, units)
+        added = orders.Assignment(
+            fulfillment_id=fulfillment_id(view.order_id, number), warehouse=warehouse, units=units
+        )
+        extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
+        changes += on_order(after(view, changes), extend)
         if restored:
             event = fulfillments.UnitsRestored(units=restored, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=event))
@@ -111,6 +111,7 @@ def _complete_waiting_parcels(
             joined = fulfillments.UnitsAdded(units=new, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=joined))
             changes += _outdate_label(view, number, context)
+        changes += () if parcel.is_untracked() else _allocate_stock(view, added, context, additional=True)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
 
 

@@ -27,6 +27,7 @@ from tests.custom_steps.shop import StepShop
 ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", postal_code="0150", country="NO")
 MOVED = structs.replace(ADDRESS, street="2 Test Street")
 CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
+LID = c.NewLine(sku="lid", quantity=1, amount=700)
 INTERNAL = {
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
@@ -130,6 +131,19 @@ ROWS = [
         c.ReleaseOrder("o1", name="a"),
         {"name": "b", "reason": "INCORRECT_ADDRESS"},
     ),
+    Row(
+        picking,
+        c.EditOrder("o1", swap=[c.Swap(line=2, sku="lid")]),
+        {
+            "swap": [c.Swap(line=2, sku="vase")],
+            "add": [c.NewLine(sku="lid", quantity=1, amount=0)],
+            "remove": {1: 1},
+            "notify": True,
+        },
+        flags=("revision",),
+    ),
+    Row(picking, c.EditOrder("o1", add=[LID], payment="tok_a"), {"payment": "tok_b"}),
+    Row(picking, c.EditOrder("o1", add=[LID], paid_by="Cash"), {"paid_by": "Bank transfer"}),
     Row(picking, c.ChangeAddress("o1", address=MOVED), {"address": ADDRESS}),
     Row(picking, c.ChangePaymentToken("o1", token="tok_a"), {"token": "tok_b"}),
     Row(picking, c.FlagShopChange("o1", change="edited", revision="1"), {"change": "cancelled", "revision": "2"}),
