@@ -13,18 +13,22 @@ from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_text
 from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import editing
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
-from orderwright.domain.order.events import EditRequested
+from orderwright.domain.order.events import EditRequested, ShippingPolicy
 from orderwright.domain.process import OrderView, edits, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import value_remaining
+from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.payment_forecast import to_refund, to_release
+from orderwright.domain.process.scheduling import release_date
+from orderwright.domain.process.steps.allocation import forecast_shortage
 from orderwright.domain.process.steps.context import Changes, require_placed
-from orderwright.domain.streams import fulfillment_number, order_stream, stock_stream
-from orderwright.domain.values import Money, Units, by_line, subtract_units
+from orderwright.domain.streams import fulfillment_number, order_stream
+from orderwright.domain.values import Money, by_line, subtract_units
 
 L = TypeVar("L", Swap, NewLine)
 
@@ -88,8 +92,9 @@ class EditOrder(OrderCommand):
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
         edit = structs.replace(edit, due=edits.amount_due(view, structs.replace(edit, paid_by="")))
+        edit = structs.replace(edit, out_of_stock=forecast_shortage(view, edit, context))
+        _require_shippable(view, edit)
         self._require_payment(view, edit, context)
-        edit = structs.replace(edit, out_of_stock=_out_of_stock(view, edit, context))
         return ((order_stream(view.order_id), (edit,)),)
 
     def effect(self, change: Transition) -> Effect:
@@ -190,20 +195,19 @@ def _checked(line: L, kind: type[L], name: str) -> L:
     return structs.replace(line, sku=validate_id(line.sku, f"{name}.sku"), **texts)
 
 
-def _out_of_stock(view: OrderView, edit: EditRequested, context: CommandContext) -> tuple[Units, ...]:
-    """Return the added units that no warehouse has now, counting those that the edit frees."""
-    available = {}
-    for sku in {line.sku for line in edit.lines}:
-        stocks = [context.stock[stock_stream(warehouse.id, sku)] for warehouse in context.warehouses]
-        available[sku] = sum(max(0, stock.available_to(view.order_id)) for stock in stocks)
-        available[sku] += sum(item.quantity for item in edit.units if item.sku == sku)
-    missing = []
-    for line in edit.lines if context.warehouses else ():
-        taken = line.quantity if line.digital else min(line.quantity, available[line.sku])
-        available[line.sku] -= taken
-        if taken < line.quantity:
-            missing.append(Units(line=line.number, sku=line.sku, quantity=line.quantity - taken))
-    return tuple(missing)
+def _require_shippable(view: OrderView, edit: EditRequested) -> None:
+    """Refuse added goods that the shipping policy would cancel at once, or that a custom step could not cover."""
+    is_cancelling = require_placed(view).policy is ShippingPolicy.CANCEL_REMAINDER and not release_date(view)
+    if is_cancelling and edit.out_of_stock:
+        raise CommandRefused(
+            f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
+            "receive the stock first, or choose other goods"
+        )
+    if edit.lines and (step := progress.unrepeatable_step(view)):
+        raise CommandRefused(
+            f"the step {step} would have to be undone and repeated, but part of the order has shipped; submit a "
+            "separate order for the new goods"
+        )
 
 
 def _is_same_request(first: EditRequested, second: EditRequested) -> bool:

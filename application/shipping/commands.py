@@ -171,7 +171,8 @@ class _PickupReport(_WarehouseReport):
                 f"parcel {number} is not for store pickup, so pickup actions do not apply; when the parcel leaves "
                 "the warehouse, mark it as shipped instead"
             )
-        if not parcel.handed_over and (view.order.holds or view.order.cancelling or not parcel.picking):
+        order = view.order
+        if not parcel.handed_over and (order.holds or order.cancelling or order.editing or not parcel.picking):
             raise CommandRefused(
                 f"parcel {number} must not be given to the customer, because the order is on hold, cancelled or "
                 "still being processed; check the order's status"

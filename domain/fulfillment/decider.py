@@ -182,7 +182,7 @@ def _set_details(command: SetDetails, fulfillment: Fulfillment) -> Sequence[Fulf
         raise CommandRefused("the parcel's warehouse buys the label, so Orderwright would not use these details")
     if fulfillment.open == "label":
         raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
-    if fulfillment.tracking and not fulfillment.voided:
+    if fulfillment.tracking and not (fulfillment.voided or fulfillment.outdated):
         raise CommandRefused(
             "the parcel already has a label; void the label at the shipping provider before you change the "
             "parcel's details"

@@ -19,7 +19,7 @@ Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
 
 
-CheckCause = Literal["shortage", "removal", "delay", "count", "deduction", "undeducted"]
+CheckCause = Literal["shortage", "removal", "addition", "delay", "count", "deduction", "undeducted"]
 """Why a person must check a parcel or the stock. See `CheckRequested`."""
 
 Sender = Literal["carrier", "service", "person", "customer", "service_pickup"]
@@ -295,6 +295,7 @@ class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
 
     - `shortage`: a write-off took them from this parcel, which may already be packed with them.
     - `removal`: they were cancelled or left in another parcel, but this parcel may already be packed with them.
+    - `addition`: an edit added them, but this parcel may already be packed without them.
     - `delay`: a write-off took them from this parcel before it could be packed.
     - `count`: a write-off of this quantity may come from a count that missed packed parcels, such as this one.
     - `deduction`: they left after their allocation ended, so the stock may have been corrected twice.
@@ -310,7 +311,7 @@ class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
 
 
 class ContentsConfirmed(TimelineEvent, frozen=True, kw_only=True):
-    """A report showed what the shipped parcel contained, which answers its `shortage` and `removal` checks."""
+    """A report showed what the shipped parcel contained, which answers the checks of its contents."""
 
     by: str
     at: datetime

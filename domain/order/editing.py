@@ -8,7 +8,7 @@ from msgspec.structs import asdict, replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.cancellation import open_units, select_units
-from orderwright.domain.order.events import EditRequested, OrderEdited, SettledElsewhere
+from orderwright.domain.order.events import Backorder, EditRequested, OrderEdited, SettledElsewhere
 from orderwright.domain.order.state import Order
 from orderwright.domain.values import OrderLine, Units, add_units, by_line, subtract_units
 
@@ -95,7 +95,8 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int, **numbers: i
         name=swap.name or (line.name if swap.sku == line.sku else ""),
         quantity=quantity,
         replaces=line.replaces or line.number,
-        **{name: part(getattr(line, name)) for name in ("amount", "tax", "discount", "share", "weight_g")},
+        weight_g=part(line.weight_g) if swap.sku == line.sku else 0,  # the settings give the new SKU's weight
+        **{name: part(getattr(line, name)) for name in ("amount", "tax", "discount", "share")},
         **numbers,
     )
     return swapped if swap.amount is None else replace(swapped, amount=swap.amount, tax=swap.tax, discount=0, share=0)
@@ -113,6 +114,7 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
     assert placed is not None  # noqa: S101 - it has an edit
     open_assignments = [item for item in order.assignments if item.fulfillment_id not in handed_over]
     selection = select_units(edit.units, order.to_plan(), order.backorders, open_assignments)
+    selection = replace(selection, backorders=_keep_queue_positions(order, selection.backorders, edit.lines))
     cancelled, removed = by_line(order.cancelled), by_line(edit.units)
     total = placed.total.amount + sum(line.amount for line in edit.lines)
     for line in placed.lines:
@@ -126,3 +128,16 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
         settled=SettledElsewhere(by=edit.paid_by, amount=edit.due) if edit.paid_by else None,
         at=at,
     )
+
+
+def _keep_queue_positions(
+    order: Order, remaining: tuple[Backorder, ...], added: Sequence[OrderLine]
+) -> tuple[Backorder, ...]:
+    """Move a backorder that ends to an added line of the same SKU, so that a new price does not cost its position."""
+    waiting = {backorder.units.sku for backorder in remaining}
+    ended = {backorder.units.sku: backorder for backorder in order.backorders if backorder.units.sku not in waiting}
+    for line in added:
+        if backorder := ended.pop(line.sku, None):
+            units = Units(line=line.number, sku=line.sku, quantity=min(line.quantity, backorder.units.quantity))
+            remaining += (replace(backorder, units=units),)
+    return remaining

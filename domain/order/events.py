@@ -117,7 +117,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     `shop_order_number` identify an imported order in the shop that it came from.
     """
 
-    SCHEMA = 5
+    SCHEMA = 6
 
     order_id: str
     customer: str

@@ -167,11 +167,9 @@ def has_backordered_units(backorders: Sequence[Backorder]) -> bool:
 def _recount(order: Order) -> Order:
     """Refresh the cached open and unplanned units, which rarely change but are read by every decision."""
     remaining = _remaining_units(order, ())
-    return replace(
-        order,
-        open_units=remaining,
-        unplanned_units=_remaining_units(order, order.backorders) if order.backorders else remaining,
-    )
+    unplanned = _remaining_units(order, order.backorders) if order.backorders else remaining
+    awaits = order.awaits_added_units and bool(unplanned)
+    return replace(order, open_units=remaining, unplanned_units=unplanned, awaits_added_units=awaits)
 
 
 def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Units, ...]:
@@ -211,7 +209,7 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
                 short_since=(order.short_since or event.at) if has_backordered_units(event.backorders) else None,
                 assignments=order.assignments + event.assignments,
                 backorders=event.backorders,
-                awaits_added_units=False,
+                awaits_added_units=order.awaits_added_units and not has_backordered_units(event.backorders),
             )
             return _recount(planned)
         case CancellationRequested():
@@ -283,7 +281,7 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
         edited_out=add_units(order.edited_out, event.units),
         risk=None,
         planned_at=None if event.lines else order.planned_at,
-        awaits_added_units=has_parcels,
+        awaits_added_units=order.awaits_added_units or has_parcels,
         delays_parcels=order.delays_parcels or (has_parcels and placed.policy is ShippingPolicy.COMPLETE),
     )
 
@@ -299,7 +297,7 @@ def _apply_extension(order: Order, event: AssignmentExtended) -> Order:
     before = assignments[added.fulfillment_id].units if added.fulfillment_id in assignments else ()
     assignments[added.fulfillment_id] = replace(added, units=add_units(before, added.units))
     cancelled = subtract_units(order.cancelled, added.units) if event.was_cancelled else order.cancelled
-    return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled, awaits_added_units=False)
+    return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled)
 
 
 def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended | OrderEdited) -> Order:

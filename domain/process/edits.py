@@ -9,6 +9,7 @@ from orderwright.domain.order import editing
 from orderwright.domain.order.events import EditRefusal, EditRequested
 from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.capture_amounts import unused_credit, value_ordered, value_paid, value_remaining
+from orderwright.domain.process.custom_steps.progress import unrepeatable_step
 from orderwright.domain.process.order_view import OrderView, extend
 from orderwright.domain.process.payment_balance import unexplained_external_refunds
 from orderwright.domain.streams import order_stream
@@ -39,7 +40,7 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     """Return what to do with the pending edit, or why to refuse it. Its parcels must have stopped."""
     edit = view.order.editing
     assert edit is not None  # noqa: S101 - the caller checks it
-    if not editing.is_possible(view.order, edit, view.handed_over()):
+    if not editing.is_possible(view.order, edit, view.handed_over()) or (edit.lines and unrepeatable_step(view)):
         return "too_late"
     due, surcharge = amount_due(view, edit), view.payment.surcharges.get(edit.number)
     if not due:

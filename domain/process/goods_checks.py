@@ -9,9 +9,9 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.values import Units, add_units, subtract_units
+from orderwright.domain.values import Units, add_units, common_units, subtract_units
 
-CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal")
+CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
 """The checks that a report of the shipped units answers."""
 
 
@@ -27,12 +27,18 @@ def open_checks(view: OrderView, number: int) -> Iterator[Check]:
     """Yield the parcel's checks that were neither answered nor dismissed.
 
     If a report shows that questioned units did not leave, a count may still have missed them while they were packed.
+    Added units are in question only while the parcel is recorded to contain them.
     """
     parcel = view.fulfillments[number]
     sent = parcel.sent
     for index, request in enumerate(parcel.checks):
         key, remaining = f"check-{number}-{index + 1}", request
-        if request.cause in CONTENT_CAUSES and index < parcel.confirmed:
+        if request.cause == "addition":
+            contents = parcel.shipped_units() if parcel.has_left() or not parcel.stood_down else ()
+            remaining = replace(
+                request, units=common_units(request.units, () if index < parcel.confirmed else contents)
+            )
+        elif request.cause in CONTENT_CAUSES and index < parcel.confirmed:
             remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
             sent = subtract_units(sent, request.units)
         if remaining.units and key not in view.process.dismissed:
@@ -56,7 +62,7 @@ def is_relevant(view: OrderView, check: Check) -> bool:
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
 
 
-def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per cause
+def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: C901, PLR0911, PLR0912 - one case per cause
     """Return the problem, the next step in words, and its CLI command."""
     number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
     order_id, warehouse = shell_quote_id(view.order_id), parcel.created.warehouse if parcel.created else ""
@@ -74,6 +80,12 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
             return problem, _REMOVAL_ACTION, dismiss
+        case "addition" if parcel.has_left():
+            problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
+            return problem, _SHIPPED_ADDITION_ACTION, dismiss
+        case "addition":
+            problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
+            return problem, _ADDITION_ACTION, dismiss
         case "delay":
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", dismiss
@@ -102,6 +114,14 @@ _SHORTAGE_ACTION = (
 _REMOVAL_ACTION = (
     "Take the units out, and correct the stock if a count missed them. Then dismiss this item. If they have left, "
     "report all units in the parcel (orderwright parcels shipped --line)."
+)
+_ADDITION_ACTION = (
+    "Put the units in, then dismiss this item. If the parcel has left without them, report the units that it contained "
+    "(orderwright parcels shipped --line), so that the others ship separately."
+)
+_SHIPPED_ADDITION_ACTION = (
+    "The units are recorded as shipped and are charged. If the parcel lacked them, reship or refund them (orderwright "
+    "parcels resolve --problem lost --line) and correct the stock. Then dismiss this item."
 )
 
 

@@ -123,8 +123,13 @@ def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: 
     planned = orders.PlanFulfillment(
         assignments=(new_assignment,), backorders=view.order.backorders, missing=(), at=context.now
     )
-    blocked = view.order.holds or view.order.cancelling or failures(view, context.policy)
-    changes = on_fulfillment(view, number, fulfillments.SplitOff(units=remaining, at=context.now))
+    order = view.order
+    is_changing = order.cancelling or order.editing or order.awaits_added_units
+    blocked = order.holds or is_changing or failures(view, context.policy)
+    removal: fulfillments.FulfillmentCommand = fulfillments.SplitOff(units=remaining, at=context.now)
+    if remaining == parcel.units and not parcel.pick:  # it left with only units that had been removed from it
+        removal = fulfillments.StandDown(reason="left with other units", at=context.now)
+    changes = on_fulfillment(view, number, removal)
     changes += on_order(view, reduced) if blocked else on_order(view, reduced, planned)
     changes += release(warehouse, parcel_id, remaining, context)
     if blocked:

@@ -284,7 +284,7 @@ def _checks(view: OrderView) -> Iterator[Item]:
         for check in goods_checks.open_checks(view, number):
             if goods_checks.is_relevant(view, check):
                 problem, action, command = goods_checks.explain(view, check)
-                of_parcel = check.request.cause in {"shortage", "removal", "delay"}
+                of_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
                 yield Item(
                     kind=Kind.PARCEL_CHECK if of_parcel else Kind.STOCK_CHECK,
                     key=check.key,

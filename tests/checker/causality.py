@@ -84,7 +84,7 @@ def _requires_authorization(event: Event, model: OrderModel, positions: Position
         yield "while the outcome of a payment is unknown"
     if model.editing:
         yield "while an edit is pending"
-    if model.edits and model.risk is None:
+    if model.edits and model.risk is None and event.type != "FulfillmentPlanned":
         yield "before the risk of the edited order was assessed"
     yield from _requires_active_order(event, model, positions)
 

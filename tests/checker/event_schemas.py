@@ -482,7 +482,13 @@ SHAPES_5: dict[str, dict[str, Any]] = {
         "shop_order_number?": "nonblank",
     }
 }
-SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5}
+SHAPES_6: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {
+        **SHAPES_5["OrderPlaced"],
+        "lines": [{**LINE_2, "replaces?": "count"}],
+    }
+}
+SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}
 META = {
     "command_id": "nonblank",
     "causation_id": "text",

@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 
 from tests.checker.evidence import Event, Evidence, Row, surcharge_of
-from tests.checker.reference_model import OrderModel, fold
+from tests.checker.reference_model import OrderModel, by_line, fold
 from tests.checker.restores import is_among, lost_calls, lost_events, lost_voids
 from tests.checker.verdict import Findings
 
@@ -81,6 +81,9 @@ def _unapproved_edits(order_id: str, events: Sequence[Event]) -> Findings:
         model.apply(event)
         if event.type == "OrderPlaced":
             approved = model.price_of_units(model.ordered)
+        elif event.type == "AssignmentExtended" and event.data["was_cancelled"]:  # an operator charges for them
+            kept = model.ordered - model.cancelled
+            approved += model.price_of_units(kept) - model.price_of_units(kept - by_line(event.data["added"]["units"]))
         elif event.type == "OrderEdited":
             price = model.price_of_units(model.ordered - model.cancelled)
             if price > approved + sum(model.surcharges.values()):

@@ -6,15 +6,16 @@ import pytest
 
 from orderwright.domain.order import Order
 from orderwright.domain.process import scheduling
-from orderwright.domain.process.steps import departures, stock_losses
+from orderwright.domain.process.steps import allocation, departures, edits, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
+from tests.goods.editing_warehouse import EditingWarehouse
 from tests.goods.warehouse import PhysicalWarehouse
 
 STEPS = 40
 
 
-def violations(seed):
-    warehouse = PhysicalWarehouse(seed)
+def violations(seed, kind=PhysicalWarehouse):
+    warehouse = kind(seed)
     with closing(warehouse.shop):
         warehouse.run(STEPS)
         return warehouse.violations(), warehouse.log
@@ -46,3 +47,23 @@ def test_the_records_follow_the_goods(seed):
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected):
     monkeypatch.setattr(owner, name, bug)
     assert any(text.startswith(expected) for seed in range(200) for text in violations(seed)[0])
+
+
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 30))])
+def test_the_records_follow_the_goods_of_edited_orders(seed):
+    found, log = violations(seed, EditingWarehouse)
+    assert not found, "\n".join([*found, *log])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "bug", "expected"),
+    [
+        (allocation, "request_check", lambda *_: (), "missing"),
+        (allocation, "_outdate_label", lambda *_: (), "K41"),
+        (edits, "end_plans", lambda *_: (), "twice"),
+    ],
+)
+def test_the_model_finds_a_seeded_bug_in_edits(monkeypatch, owner, name, bug, expected):
+    monkeypatch.setattr(owner, name, bug)
+    assert any(text.startswith(expected) for seed in range(200) for text in violations(seed, EditingWarehouse)[0])

@@ -20,12 +20,13 @@ from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.capture_amounts import gross_value
+from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.order_problems import Kind, order_items
 from orderwright.domain.values import by_line
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.returns.shop import WAREHOUSES, ReturnsShop
 
-SKUS = {1: "cup", 2: "pot"}
+SKUS = ("cup", "pot")
 POLL_INTERVAL = timedelta(minutes=10)
 GOODS_KINDS = {Kind.PARCEL_CHECK, Kind.STOCK_CHECK, Kind.SHIPPED_AFTER_CANCEL}
 
@@ -79,12 +80,15 @@ class PhysicalWarehouse:
         self.orders, self.boxes, self.log, self.resolved = [], [], [], set()
         self.carrier = Carrier(self.shop, seed)
 
-    def run(self, steps):
+    def actions(self):
         actions = [self.submit, self.receive, self.count, self.lose, self.cancel, self.hold, self.unpack, self.scan]
+        return [*actions, self.pack, self.pack, self.count, self.leave, self.report, self.charge]
+
+    def run(self, steps):
         for action in [self.receive, self.receive, self.receive, self.submit]:
             action()
         for _ in range(steps):
-            self.random.choice([*actions, self.pack, self.pack, self.count, self.leave, self.report, self.charge])()
+            self.random.choice(self.actions())()
         for box in [box for box in self.boxes if not box.left]:
             self.unpack(box) if self.random.random() < 0.3 and not box.at_dock else self.leave(box)
         for box in [box for box in self.boxes if not box.reported]:
@@ -146,8 +150,12 @@ class PhysicalWarehouse:
             return
         order_id, number, parcel = self.random.choice(listed)
         box = Box(order_id, number, parcel.created.warehouse, by_line(parcel.units), parcel.tracking)
-        on_shelf = Counter({line: self.shelves[box.warehouse, sku] for line, sku in SKUS.items()})
-        if missing := box.lines - on_shelf:
+        on_shelf, missing = Counter(self.shelves), Counter()
+        for units in parcel.units:
+            taken = min(units.quantity, on_shelf[box.warehouse, units.sku])
+            on_shelf[box.warehouse, units.sku] -= taken
+            missing += Counter({units.line: units.quantity - taken})
+        if missing:
             for other in self.boxes:  # a short pick also writes off the unallocated stock
                 other.at_dock |= not other.left and self._parcel(other).stood_down
             self._do(c.ReportShortPick(order_id, parcel=number, lines=dict(missing), additional=True))
@@ -194,7 +202,7 @@ class PhysicalWarehouse:
             listed |= self._listed_stock(view, items)
             found += self._order_violations(view, is_listed=bool(items))
         for warehouse in WAREHOUSES:
-            for sku in SKUS.values():
+            for sku in SKUS:
                 recorded, physical = self.shop.stock(sku, warehouse).on_hand, self.shelves[warehouse, sku]
                 if recorded != physical and (warehouse, sku, recorded > physical) not in listed:
                     found.append(f"stock: {recorded} x {sku} recorded at {warehouse}, {physical} on the shelf")
@@ -205,7 +213,7 @@ class PhysicalWarehouse:
         return {
             (view.fulfillments[int(item.key.split("-")[1])].created.warehouse, sku, is_too_high)
             for item in items
-            for sku in SKUS.values()
+            for sku in SKUS
             for is_too_high in ([False] if item.kind is Kind.SHIPPED_AFTER_CANCEL else [False, True])
             if sku in item.problem
         }
@@ -217,7 +225,7 @@ class PhysicalWarehouse:
         listed = by_line(units for parcel in view.fulfillments.values() if parcel.picking for units in parcel.units)
         if (left + listed) - wanted and not is_listed:
             yield f"twice: {order_id} wants {wanted}, but {left} left and {listed} are on the pick list"
-        if view.payment.captured_total() > gross_value(placed, left & wanted):
+        if view.payment.captured_total() > gross_value(placed, (left + self._questioned_additions(view)) & wanted):
             yield f"overcharged: {order_id} paid {view.payment.captured_total()} for {left}"
         if placed.policy is ShippingPolicy.COMPLETE and listed and view.order.to_plan():
             yield f"incomplete: {order_id} has {listed} on the pick list"
@@ -233,6 +241,11 @@ class PhysicalWarehouse:
         if (row.units_shipped, row.units_cancelled) != (shipped.total(), by_line(view.order.cancelled).total()):
             yield f"summary: {row}"
 
+    def _questioned_additions(self, view):
+        """Return the added units that are recorded as shipped, and about which a person has been asked."""
+        shipped = [number for number, parcel in view.fulfillments.items() if parcel.has_left()]
+        return by_line(units for number in shipped for units in questioned_units(view, number, "addition"))
+
     def _do(self, command, *, may_fail=True):
         self.log.append(repr(command))
         with suppress(*([CommandRefused] if may_fail else [])):
@@ -241,7 +254,7 @@ class PhysicalWarehouse:
         return None
 
     def _shelf(self):
-        return self.random.choice(WAREHOUSES), self.random.choice(list(SKUS.values()))
+        return self.random.choice(WAREHOUSES), self.random.choice(SKUS)
 
     def _choose(self, condition):
         boxes = [box for box in self.boxes if condition(box)]
@@ -251,5 +264,5 @@ class PhysicalWarehouse:
         return self.shop.view(box.order_id).fulfillments[box.number]
 
     def _move(self, box, sign):
-        for line, quantity in box.lines.items():
-            self.shelves[box.warehouse, SKUS[line]] += sign * quantity
+        for line in self.shop.view(box.order_id).order.placed.lines:
+            self.shelves[box.warehouse, line.sku] += sign * box.lines[line.number]

@@ -107,6 +107,13 @@ def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
     return subtract_units(ordered, view.order.cancelled)
 
 
+def unrepeatable_step(view: OrderView) -> str:
+    """Return the name of a started step that could not cover more goods, since shipped goods rule out its undo."""
+    undoable = (task for task in tasks(view) if task.step.has_undo and not task.parcel and task.run.started)
+    names = [task.step.name for task in undoable if task.run.status != "skipped"]
+    return names[0] if names and _has_shipped_goods(view) else ""
+
+
 def _has_left(view: OrderView, parcel: int) -> bool:
     return bool(parcel) and (view.fulfillments[parcel].handed_over or view.fulfillments[parcel].leaving)
 
@@ -114,7 +121,7 @@ def _has_left(view: OrderView, parcel: int) -> bool:
 def _is_outdated(view: OrderView, task: Task) -> bool:
     """Return whether the step decides about another destination or other goods than it received.
 
-    A finished step stays valid if units are only removed. No step is undone for goods that have shipped.
+    A step that is done or only waits stays valid if units are only removed. No step is undone for goods that have shipped.
     """
     order, step, started = view.order, task.step, task.run.started
     if started is None or order.placed is None or task.run.status == "skipped" or not view.has_unshipped_goods():
@@ -123,10 +130,10 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
         return False
     if started.country != order.placed.country or (step.personal_data and started.address != order.address):
         return True
-    if not started.calls:
-        return False
     units = units_of(view, task.parcel)
-    return bool(subtract_units(units, started.units) if task.run.status == "done" else units != started.units)
+    if task.run.status == "done" or not started.calls:
+        return bool(subtract_units(units, started.units))
+    return units != started.units
 
 
 def _has_shipped_goods(view: OrderView) -> bool:

@@ -89,6 +89,7 @@ def _free_line(line: OrderLine, quantity: int, sku: str, value: int) -> OrderLin
         tax=0,
         share=0,
         line_id="",
+        edit=0,
         discount=value * quantity // line.quantity,
         weight_g=-(-line.weight_g * quantity // line.quantity) if sku == line.sku else 0,
     )

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
-from orderwright.domain.order import CancelReason, Order
+from orderwright.domain.order import CancelReason, Order, editing
 from orderwright.domain.process import warehouse_selection
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.jobs import JobKey
@@ -29,6 +29,7 @@ from orderwright.domain.process.steps.context import (
     release,
     request_check,
     require_placed,
+    take_sku,
 )
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream
@@ -83,6 +84,35 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     return StepResult(changes=changes, again_after=context.policy.backorder_recheck if restored else None)
 
 
+def forecast_shortage(view: OrderView, edit: orders.EditRequested, context: Context) -> tuple[Units, ...]:
+    """Return the units of an edit that could not be allocated now, counting those that it releases.
+
+    The shop's warehouse rule is not called, so it can still leave out a warehouse that has the units.
+    """
+    order, applied = view.order, editing.apply(view.order, edit, view.handed_over(), context.now)
+    kept = dict.fromkeys(applied.stood_down, ()) | {item.fulfillment_id: item.units for item in applied.reduced}
+    released = Counter[tuple[str, str]]()
+    for item in order.assignments:
+        for units in subtract_units(item.units, kept.get(item.fulfillment_id, item.units)):
+            released[item.warehouse, units.sku] += units.quantity
+    demand = split_physical_and_digital(orders.evolve(order, applied))[0]
+    available = Counter[str]()
+    for warehouse in _candidates(view, (), context):
+        setup = context.policy.setup_of(warehouse.id)
+        for sku in {line.sku for line in edit.lines}:
+            if not {(warehouse.id, sku), (warehouse.id, "")}.isdisjoint(order.excluded):
+                continue
+            if setup.untracked:
+                available[sku] += by_sku(demand).get(sku, 0) if sku in setup.skus else 0
+            else:
+                stock = context.stock[stock_stream(warehouse.id, sku)]
+                stock = replace(stock, on_hand=stock.on_hand + released[warehouse.id, sku])
+                available[sku] += stock.available_to(view.order_id)
+    allocated = [item for sku, quantity in available.items() for item in take_sku(demand[::-1], sku, quantity)]
+    added = [item for item in demand if item.line in {line.number for line in edit.lines}]
+    return subtract_units(added, allocated) if context.warehouses else ()
+
+
 def _complete_waiting_parcels(
     view: OrderView, parts: Sequence[tuple[str, tuple[Units, ...]]], context: Context
 ) -> tuple[Changes, Sequence[tuple[str, tuple[Units, ...]]]]:
@@ -111,6 +141,7 @@ def _complete_waiting_parcels(
             joined = fulfillments.UnitsAdded(units=new, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=joined))
             changes += _outdate_label(view, number, context)
+            changes += request_check(view, number, "addition", new if parcel.may_be_packed() else (), context)
         changes += () if parcel.is_untracked() else _allocate_stock(view, added, context, additional=True)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
 
@@ -129,7 +160,8 @@ def _changeable_parcels(view: OrderView, context: Context) -> dict[int, str]:
 def _outdate_label(view: OrderView, number: int, context: Context) -> Changes:
     """Replace the label and the weight of a parcel whose contents change. A label bought elsewhere is not tracked."""
     parcel = view.fulfillments[number]
-    if parcel.outdated or not ((parcel.tracking and parcel.followed) or (parcel.details and parcel.details.weight_g)):
+    is_measured = parcel.details and (parcel.details.weight_g or parcel.details.size_cm)
+    if not (is_measured or (parcel.tracking and parcel.followed and not parcel.outdated)):
         return ()
     return on_fulfillment(view, number, fulfillments.Record(event=fulfillments.LabelOutdated(at=context.now)))
 

@@ -62,8 +62,10 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
         changes += _deduct_unplanned(view, number, unplanned, by, context)
     if not parcel.checks or not (changes or units):
         return changes
-    in_doubt = () if units else subtract_units(questioned_units(view, number, *CONTENT_CAUSES), unplanned)
-    return changes + _answer_checks(view, after(view, changes), number, by, context, in_doubt=in_doubt)
+    shipped = after(view, changes)
+    in_doubt = subtract_units(questioned_units(view, number, "shortage", "removal"), unplanned)
+    in_doubt += questioned_units(shipped, number, "addition")
+    return changes + _answer_checks(view, shipped, number, by, context, in_doubt=() if units else in_doubt)
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
