@@ -25,6 +25,7 @@ def check_final_state(
             yield order_id, f"is open: {state}, dead: {sorted(order.failed)}"
     yield from _check_captures(oracle, records)
     yield from _check_authorizations(oracle, records)
+    yield from _check_surcharges(oracle, records)
     yield from _check_refunds(oracle, records)
     yield from _check_parcels(oracle, records)
     yield from _check_stock(oracle)
@@ -68,6 +69,18 @@ def _check_authorizations(oracle: Oracle, records: ProviderRecords) -> Iterator[
             yield order_id, f"voided {order.voided}, at the gateway {voided}"
         if order.closed and records.held(order_id) and not order.void_refused:
             yield order_id, f"is closed and {records.held(order_id)} are held"
+
+
+def _check_surcharges(oracle: Oracle, records: ProviderRecords) -> Iterator[Finding]:
+    """Check that the payment for each edit was authorized at most once, and then captured as recorded or voided."""
+    for order_id, order in sorted(oracle.orders.items()):
+        rows, recorded = records.surcharges(order_id), order.edits.surcharges
+        captured = {number: item.amount for number, item in recorded.items() if item.state == "captured"}
+        if len(dict(rows)) < len(rows) or {n: row.captured for n, row in rows if row.captured} != captured:
+            yield order_id, f"has the surcharges {captured}, at the gateway {rows}"
+        for number, row in rows:
+            if row.amount > row.captured + row.voided and recorded[number].state != "unvoidable":
+                yield order_id, f"still holds funds for edit {number}"
 
 
 def _check_refunds(oracle: Oracle, records: ProviderRecords) -> Iterator[Finding]:

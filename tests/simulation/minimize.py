@@ -14,6 +14,7 @@ SIMPLIFICATIONS: tuple[Mapping[str, Any], ...] = (
     {"transit_s": 0.0},
     {"pending_share": 0.0, "refund_share": 0.0},
     {"one_capture": ""},
+    {"edit_share": 0.0},
     {"prepaid_share": 0.0},
     {"sender": "carrier"},
 )
@@ -71,6 +72,6 @@ def describe(scenario: Scenario) -> str:
         f"poison {scenario.poison}, persistent errors {scenario.persistent_error_share}, "
         f"declines {scenario.declines}, pending {scenario.pending_share}, "
         f"refunds {scenario.refund_share}, sent by {scenario.sender}"
-        f", prepaid {scenario.prepaid_share}, one capture: {scenario.one_capture or 'no'}\n"
+        f", edits {scenario.edit_share}, prepaid {scenario.prepaid_share}, one capture: {scenario.one_capture or 'no'}\n"
         f"  random: {rates}\n  planned:\n{plan or '    nothing'}"
     )

@@ -10,8 +10,9 @@ from msgspec import structs
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
-from orderwright.domain.process import manager, scheduling
+from orderwright.domain.process import capture_amounts, edits, manager, scheduling
 from orderwright.domain.process.jobs import DesiredJob, Step
+from orderwright.domain.process.steps import allocation
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory import store
@@ -69,6 +70,10 @@ def _without(*steps: Step) -> Callable[[Any], Any]:
         return filtered
 
     return change
+
+
+def _ignoring_edits(stops_parcels: Any) -> Any:
+    return lambda view: stops_parcels(structs.replace(view, order=structs.replace(view.order, editing=None)))
 
 
 def _no_versions(judge: Any) -> Any:
@@ -130,6 +135,24 @@ MUTATIONS: Mapping[str, Mutation] = {
         ((Payment, "refundable", lambda _: lambda payment, parcel: payment.captured[parcel].amount),),
         frozenset({"refund"}),
     ),
+    "an edit is applied without its second payment": Mutation(
+        ((edits, "amount_due", lambda _: lambda *_: 0),),
+        frozenset({"edit"}),
+    ),
+    "a second payment does not reduce the capture": Mutation(
+        ((capture_amounts, "unused_credit", lambda _: lambda *_: 0),),
+        frozenset({"edit"}),
+    ),
+    "an outdated label is kept": Mutation(
+        ((allocation, "_outdate_label", lambda _: lambda *_: ()),),
+        frozenset({"edit"}),
+        sender="person",
+    ),
+    "an edit does not stop the parcels": Mutation(
+        ((scheduling, "_stops_parcels", _ignoring_edits),),
+        frozenset({"edit"}),
+        sender="service",
+    ),
     "cancellation is not sent to the warehouse": Mutation(
         ((scheduling, "_must_cancel_pick", lambda _: lambda *_: False),),
         frozenset({"cancel"}),
@@ -156,6 +179,7 @@ def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
         transit_s=0.0,
         key_window_s=mutation.key_window_s,
         passive_staff=False,
+        edit_share=float("edit" in kinds),
         sender=mutation.sender,
         one_capture="",
         prepaid_share=0.0,

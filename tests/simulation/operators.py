@@ -83,6 +83,8 @@ class Operators:
     def _provider_reference(self, run: JobKey) -> str:
         """Return the provider's reference for the run's pending call, even if its idempotency key has expired."""
         order = self._world.oracle.orders[run.order_id]
+        if run.step is Step.SURCHARGE:
+            return self._world.services.records.reference_of(order.edits.surcharges[run.part].key)
         parcel = order.parcels.get(f"{run.order_id}+{run.part}")
         key = order.pending_payment_key if is_payment(run.step) or parcel is None else parcel.pending_key
         return self._world.services.records.reference_of(key)

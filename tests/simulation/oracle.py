@@ -97,7 +97,7 @@ class Oracle:
                 order_model.apply(self.orders[identity.partition("+")[0]], stream, event)
         except InvariantViolation as violation:
             self.report(stream, f"{name} (version {recorded.version}): {violation}")
-        if name == "UnitsRestored":
+        if name in ("UnitsRestored", "UnitsAdded"):
             warehouse = self.orders[identity.partition("+")[0]].parcels[identity].warehouse
             for units in event.units:
                 self.stocks[f"stock-{warehouse}+{units.sku}"].restored[identity] += units.quantity

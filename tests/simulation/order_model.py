@@ -8,6 +8,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from msgspec.structs import replace
+
+from tests.simulation.edit_model import Edits, surcharge_number
+
 RunId = tuple[str, int, int]
 
 
@@ -76,6 +80,7 @@ class Order:
     """
 
     placed: Any = None
+    edits: Edits = field(default_factory=Edits)
     holds: set[str] = field(default_factory=set)
     cancelling: bool = False
     partial_cancel: bool = False
@@ -128,12 +133,21 @@ class Order:
         """Check that new work may start: the order is not on hold, being cancelled or closed."""
         require(not self.holds, f"{action} while held for {sorted(self.holds)}")
         require(not self.cancelling, f"{action} while being cancelled")
+        require(not self.edits.pending, f"{action} while an edit is pending")
         require(not self.closed, f"{action} after the close")
 
 
 def apply(order: Order, stream: str, event: Any) -> None:
     """Apply an event from one of the order's streams."""
-    _HANDLERS[type(event).__name__](order, stream.partition("-")[2], event)
+    name = type(event).__name__
+    if number := surcharge_number(getattr(event, "key", "")):
+        problem = order.edits.apply_surcharge(number, name, event)
+        require(not problem, problem)
+        if name != "OutcomeUnknown" and not name.endswith("Started"):
+            order.clear_failures("surcharge")
+        return
+    order.edits.observe(name, event)
+    _HANDLERS[name](order, stream.partition("-")[2], event)
 
 
 # --- the order ---
@@ -205,8 +219,45 @@ def _cancelled(order: Order, _: str, event: Any) -> None:
         order.cancelled[units.sku] += units.quantity
 
 
-def _closed(order: Order, _: str, event: Any) -> None:
+def _edit_requested(order: Order, _: str, event: Any) -> None:
+    require(not (order.edits.pending or order.cancelling or order.closed), "edit requested during another change")
+    order.edits.pending = event
+    order.edits.count += 1
+
+
+def _edit_ended(order: Order, _: str, event: Any) -> None:
+    require(order.edits.pending and order.edits.pending.number == event.number, "no such edit is pending")
+    order.clear_failures("cancel")
+    order.edits.pending = None
+
+
+def _edited(order: Order, order_id: str, event: Any) -> None:
+    edits, request = order.edits, order.edits.pending
+    _edit_ended(order, order_id, event)
+    require((event.units, event.lines) == (request.units, request.lines), "another edit was applied than requested")
+    require(not order.cancelling, "edited while being cancelled")
+    _cancelled(order, order_id, event)
+    order.placed = replace(order.placed, lines=order.placed.lines + event.lines)
+    order.was_reduced |= bool(event.lines and order.parcels)
+    edits.paid_by_shop += event.settled.amount if event.settled else 0
+    covered = edits.approved + sum(edits.captured(order_id).values())
+    require(edits.price(order.placed) <= covered, "the goods cost more than the customer has approved")
+
+
+def _require_exact_price(order: Order, order_id: str) -> None:
+    """Check that captures less refunds equal the value of the goods kept. The shop pays back its own collections."""
+    edits = order.edits
+    kept = sum((order.captured | edits.captured(order_id)).values()) + edits.settled - edits.returned
+    price = edits.price(order.placed)
+    is_exact = kept == price or (edits.paid_by_shop and kept > price)
+    require(is_exact or edits.was_refunded, f"closed with {kept} collected for goods that cost {price}")
+
+
+def _closed(order: Order, order_id: str, event: Any) -> None:
     require(not order.closed, "closed twice")
+    require(not order.edits.pending, "closed while an edit is pending")
+    if order.edits.count:
+        _require_exact_price(order, order_id)
     require(not order.pending_payment_key, "closed while a payment is open")
     require(not order.backorders.total(), "closed while it waits for stock")
     kept = [order.parcels[name] for name in order.assigned]
@@ -254,7 +305,9 @@ def _authorizing(order: Order, _: str, event: Any) -> None:
 
 def _authorized(order: Order, _: str, event: Any) -> None:
     _finish_payment_call(order, event)
-    is_remainder = event.amount.amount <= order.placed.total.amount and (order.cancelled or order.was_authorized)
+    is_remainder = event.amount.amount <= order.placed.total.amount and (
+        order.cancelled or order.was_authorized or order.edits.count
+    )
     require(event.amount == order.placed.total or is_remainder, "the wrong amount was authorized")
     order.voided += order.open_authorization()  # an authorization that could not be voided has expired
     order.authorized += event.amount.amount
@@ -324,15 +377,16 @@ def _unknown(order: Order, _: str, event: Any) -> None:
 # --- refunds ---
 
 
-def _refund_requested(order: Order, _: str, event: Any) -> None:
+def _refund_requested(order: Order, order_id: str, event: Any) -> None:
+    captures = order.captured | order.edits.captured(order_id)
     require(event.number == len(order.refunds) + 1, "refund number out of sequence")
     require(all(share.amount.amount > 0 for share in event.shares) and event.shares, "empty refund")
     order.refunds[event.number] = {share.fulfillment_id: RefundShare(share.amount.amount) for share in event.shares}
-    for name, captured in order.captured.items():
+    for name, captured in captures.items():
         shares = [refund[name] for refund in order.refunds.values() if name in refund]
         refunded = sum(share.amount for share in shares if share.state != "withdrawn")
         require(refunded <= captured, f"refunds of {refunded} exceed the {captured} captured for {name}")
-    require(order.refunds[event.number].keys() <= order.captured.keys(), "refund for an unpaid parcel")
+    require(order.refunds[event.number].keys() <= captures.keys(), "refund for an unpaid parcel")
 
 
 def _refunding(order: Order, _: str, event: Any) -> None:
@@ -419,8 +473,8 @@ def _call_finished(state: str = "") -> Callable[[Order, str, Any], None]:
 def _pick_cancel_started(order: Order, name: str, event: Any) -> None:
     has_surplus = any(parcel.surplus for parcel in order.parcels.values())
     require(
-        order.holds or order.cancelling or has_surplus or order.is_incomplete(),
-        "pick cancelled without a hold, cancellation, surplus or missing unit",
+        order.holds or order.cancelling or order.edits.pending or has_surplus or order.is_incomplete(),
+        "pick cancelled without a hold, cancellation, edit, surplus or missing unit",
     )
     _call_started("picking", "pick cancelled", compensating=True)(order, name, event)
 
@@ -523,7 +577,13 @@ def _units_removed(order: Order, name: str, event: Any) -> None:
 
 def _units_cancelled(order: Order, name: str, event: Any) -> None:
     _units_removed(order, name, event)
-    order.parcels[name].outdated = order.parcels[name].state != "created"
+    order.parcels[name].outdated = bool(order.parcels[name].tracking)
+
+
+def _units_added(order: Order, name: str, event: Any) -> None:
+    parcel = order.parcels[name]
+    require(not parcel.pending_key and parcel.state in ("created", "labeled"), f"units added while {parcel.state}")
+    parcel.units, parcel.outdated = dict(Counter(parcel.units) + _by_sku(event.units)), bool(parcel.tracking)
 
 
 def _label_outdated(order: Order, name: str, _: Any) -> None:
@@ -590,6 +650,9 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "CancellationRequested": _cancelling,
     "CancellationRefused": _cancellation_rejected,
     "LinesCancelled": _cancelled,
+    "EditRequested": _edit_requested,
+    "OrderEdited": _edited,
+    "EditRefused": _edit_ended,
     "AssignmentReduced": _assignment_reduced,
     "AssignmentExtended": _assignment_extended,
     "OrderClosed": _closed,
@@ -605,6 +668,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "Voided": _voided,
     "VoidFailed": _not_voided,
     "RefundPromised": _refund_requested,
+    "OutsideRefundApproved": lambda order, _, __: require(order.edits.paid_by_shop, "nothing was paid outside"),
     "RefundStarted": _refunding,
     "Refunded": _refunded,
     "RefundRefused": _not_refunded,
@@ -636,6 +700,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "UnitsSplitOff": _units_removed,
     "Delivered": _delivered,
     "UnitsTakenOut": _units_cancelled,
+    "UnitsAdded": _units_added,
     "LabelOutdated": _label_outdated,
     "ShortPicked": _units_removed,
     "StoodDown": _parcel_cancelled,

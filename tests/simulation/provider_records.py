@@ -4,6 +4,7 @@ import json
 from typing import NamedTuple
 
 from orderwright.infrastructure.simulator.ledger import Ledger
+from tests.simulation.edit_model import surcharge_number
 
 
 class Authorization(NamedTuple):
@@ -29,8 +30,14 @@ class ProviderRecords:
         self._sql = ledger.sql
 
     def authorizations(self, order_id: str) -> list[Authorization]:
-        rows = self._sql("SELECT amount, captured, voided FROM authorizations WHERE order_id = ?", order_id)
-        return [Authorization(*row) for row in rows]
+        """Return the order's own authorizations, without those for edits."""
+        rows = self._sql("SELECT key, amount, captured, voided FROM authorizations WHERE order_id = ?", order_id)
+        return [Authorization(*row) for key, *row in rows if not surcharge_number(key)]
+
+    def surcharges(self, order_id: str) -> list[tuple[int, Authorization]]:
+        """Return the authorizations for the order's edits, each with its edit's number."""
+        rows = self._sql("SELECT key, amount, captured, voided FROM authorizations WHERE order_id = ?", order_id)
+        return [(surcharge_number(key), Authorization(*row)) for key, *row in rows if surcharge_number(key)]
 
     def held(self, order_id: str) -> int:
         """Return the amount that is authorized for an order and neither captured nor voided."""
@@ -41,7 +48,9 @@ class ProviderRecords:
 
     @property
     def captures(self) -> list[Transfer]:
-        return [Transfer(*row) for row in self._sql("SELECT reference, key, amount FROM captures ORDER BY rowid")]
+        """The captures of the orders' own payments."""
+        rows = self._sql("SELECT reference, key, amount FROM captures ORDER BY rowid")
+        return [Transfer(*row) for row in rows if not surcharge_number(row[1])]
 
     @property
     def refunds(self) -> list[Transfer]:

@@ -91,6 +91,7 @@ class Run:
     def _submit_at(self, at: float, number: int) -> None:
         users = self._world.users
         self._world.scheduler.after(at, "users", "", lambda: users.submit(number))
+        self._world.editors.plan(f"o{number}", at)
 
     def _schedule_fault(self, fault: ScheduledFault) -> None:
         self._world.scheduler.after(fault.at, "plan", "", lambda: inject(self._world, fault))

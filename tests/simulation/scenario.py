@@ -81,6 +81,7 @@ class Scenario:
     `fault_phase_s`: how long faults are injected.
     `persistent_error_share`: the share of requests that always fail while the service handles all others.
     `key_window_s`: how long services keep idempotency keys. The pipeline assumes a fifth, to allow for late requests.
+    `edit_share`: the share of orders that support staff edit.
     `sender`: what ships the parcels; see `domain.process.Policy`.
     `one_capture`: whether the first capture releases the rest of the authorization, and how the pipeline learns this.
         With a single-use token, a second authorization is not possible either.
@@ -102,6 +103,7 @@ class Scenario:
     key_window_s: float
     passive_staff: bool
     persistent_error_share: float
+    edit_share: float
     sender: Literal["carrier", "service", "person"]
     one_capture: Literal["", "in the settings", "in the response", "single-use token"]
     prepaid_share: float
@@ -132,6 +134,7 @@ def scenario_for(seed: int) -> Scenario:
         key_window_s=window_s,
         passive_staff=rng.random() < 0.3,
         persistent_error_share=rng.choice([0.0, 0.0, 0.0, 0.1, 0.3]),
+        edit_share=seeded_rng(seed, "edit share").choice([0.0, 0.0, 0.3, 1.0]),
         sender=rng.choice(["carrier", "service", "service", "person"]),
         one_capture=rng.choice(["", "", "", "in the settings", "in the response", "single-use token"]),
         prepaid_share=rng.choice([0.0, 0.0, 0.4]) if window_s > SHORT_WINDOW_S else 0.0,

@@ -14,6 +14,7 @@ from orderwright.infrastructure.simulator.request_context import (
     rejection,
     success,
 )
+from tests.simulation.edit_model import surcharge_number
 from tests.support.service_faults import authorize_and_capture, with_behaviour
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ class Outcomes:
             return OperationResult(status=402, body={"result": "declined", "code": code, "hard": hard})
         held = self._records.held(body.order_id)
         response = (authorize_and_capture if services.is_prepaid(body.order_id) else payments.authorize)(context, body)
-        if held and response.status == 200:
+        if held and response.status == 200 and not surcharge_number(context.key):
             services.report(body.order_id, "is authorized twice")
         return replace(response, body=response.body | {"one_capture": context.behavior.one_capture})
 

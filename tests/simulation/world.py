@@ -19,6 +19,7 @@ from tests.memory.customer_keys import MemoryPersonKeys
 from tests.simulation.breaker_checks import BreakerChecker
 from tests.simulation.broker import Broker
 from tests.simulation.database import Database, Killed
+from tests.simulation.editors import Editors
 from tests.simulation.external_services import ExternalServices
 from tests.simulation.finance_staff import FinanceStaff
 from tests.simulation.operators import Operators
@@ -86,6 +87,7 @@ class World:
         self.users = Users(self, seeded_rng(seed, "people"))
         self.packers = Packers(self, seeded_rng(seed, "packers"))
         self.finance = FinanceStaff(self, seeded_rng(seed, "cashiers"))
+        self.editors = Editors(self, seeded_rng(seed, "editors"))
         self.operators = Operators(self)
         numbers = range(1, self.scenario.workers + 1)
         self.workers = [Worker(self, f"w{number}", seeded_rng(seed, "worker", number)) for number in numbers]
