@@ -6,6 +6,7 @@ from datetime import datetime
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.domain.errors import Poison
 from orderwright.domain.event import TimelineEvent
+from orderwright.domain.payment.surcharge import edit_of
 
 TimelineRow = tuple[str, int, datetime, str, int, str, str]
 
@@ -30,4 +31,5 @@ def summarize(event: object) -> str:
     """Return the event's one-line summary."""
     if not isinstance(event, TimelineEvent):
         raise Poison(f"{type(event).__name__} is not an order event")
-    return event.summary()
+    edit = edit_of(event)
+    return f"second payment for edit {edit}: {event.summary()}" if edit else event.summary()

@@ -9,15 +9,16 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.application.returns.queries import replacement_links
+from orderwright.domain import order as order_aggregate
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
+from orderwright.domain.order import Order, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.streams import parse_stream
 
 
 class ShipmentRow(NamedTuple):
-    """`line` is the line's number in the submitted order, from 1. `status` is the parcel's current status."""
+    """`line` is the line's number in the order, from 1. `status` is the parcel's current status."""
 
     date: date
     order_id: str
@@ -51,8 +52,10 @@ def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
 
 def _orders(store: HistoryStore, order_ids: set[str]) -> dict[str, OrderPlaced]:
     """Return the orders by encoded ID."""
-    events = (recorded.event for recorded in store.read({order_stream(order_id): 0 for order_id in order_ids}))
-    return {event.order_id: event for event in events if isinstance(event, OrderPlaced)}
+    states: defaultdict[str, Order] = defaultdict(Order)
+    for recorded in store.read({order_stream(order_id): 0 for order_id in order_ids}):
+        states[recorded.stream] = order_aggregate.evolve(states[recorded.stream], recorded.event)
+    return {order.placed.order_id: order.placed for order in states.values() if order.placed}
 
 
 def _rows(

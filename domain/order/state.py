@@ -61,11 +61,12 @@ class Hold(Struct, frozen=True, kw_only=True):
 
 
 class Edit(Struct, frozen=True, kw_only=True):
-    """A requested edit and its outcome."""
+    """A requested edit and its outcome. `increase` is what it added to the total, in minor units."""
 
     request: EditRequested
     status: Literal["pending", "applied", "refused"] = "pending"
     refusal: EditRefused | None = None
+    increase: int = 0
 
 
 class Order(Struct, frozen=True, kw_only=True):
@@ -274,7 +275,7 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
     settled = (*placed.settled, event.settled) if event.settled else placed.settled
     has_parcels = bool(event.lines and order.plans)
     return replace(
-        _end_edit(_end_plans(order, event), status="applied"),
+        _end_edit(_end_plans(order, event), status="applied", increase=event.total.amount - placed.total.amount),
         placed=replace(placed, lines=placed.lines + event.lines, total=event.total, settled=settled),
         original=order.original or placed,
         cancelled=order.cancelled + event.units,

@@ -18,6 +18,7 @@ class Template:
     CANCELLED = 2_000  # plus the number of the cancellation
     REFUNDED = 3_000_000  # plus the number of the refund
     RETURN = 4_000_000  # plus ten times the number of the return, plus a `ReturnEmail`
+    EDITED = 100_000_000  # plus the number of the edit
 
 
 class ReturnEmail(IntEnum):
@@ -31,7 +32,7 @@ class ReturnEmail(IntEnum):
 
 
 class Email(NamedTuple):
-    """A decoded `notify` ordinal: a `Template`, and the number of the authorization, cancellation, refund or return."""
+    """A decoded `notify` ordinal: a `Template`, and the number of the authorization, refund, edit or the like."""
 
     template: int
     number: int = 0
@@ -46,7 +47,7 @@ _FINAL_CHECK_BASE = 1_000
 
 
 def email_ordinal(template: int, number: int) -> int:
-    """Return the ordinal of the email about the nth authorization, cancellation or refund."""
+    """Return the ordinal of the email about the nth authorization, cancellation, refund or edit."""
     return template + number
 
 
@@ -57,10 +58,10 @@ def return_email_ordinal(number: int, email: ReturnEmail) -> int:
 
 def parse_email(ordinal: int) -> Email:
     """Return the email that a `notify` ordinal selects."""
-    if ordinal > Template.RETURN:
+    if Template.RETURN < ordinal < Template.EDITED:
         number, email = divmod(ordinal - Template.RETURN, _ORDINALS_PER_RETURN)
         return Email(Template.RETURN, number, ReturnEmail(email))
-    for template in (Template.REFUNDED, Template.CANCELLED, Template.PAYMENT_DECLINED):
+    for template in (Template.EDITED, Template.REFUNDED, Template.CANCELLED, Template.PAYMENT_DECLINED):
         if ordinal > template:
             return Email(template, ordinal - template)
     return Email(ordinal)

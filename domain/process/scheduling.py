@@ -499,7 +499,7 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         emails.append((0, email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
     if view.returns.by_number:
         emails += _return_emails(view)
-    for part, template in emails:
+    for part, template in (*emails, *_edit_emails(view)) if view.order.edits else emails:
         key = (Step.NOTIFY, part, template)
         if key not in view.process.done and key not in view.process.failed:
             yield _job(view, Step.NOTIFY, part, template)
@@ -510,6 +510,12 @@ def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Itera
         yield 0, Template.PLACED
     if "delayed" in enabled and view.order.backorders and not view.order.closed:
         yield 0, Template.DELAYED
+
+
+def _edit_emails(view: OrderView) -> Iterator[tuple[int, int]]:
+    for edit in view.order.edits:
+        if edit.request.notify and edit.status == "applied":
+            yield 0, email_ordinal(Template.EDITED, edit.request.number)
 
 
 def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:

@@ -5,6 +5,7 @@ from orderwright.application.outgoing_webhooks.events.base import EventType, Lin
 from orderwright.domain import order
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.values import Units
 
 
 class AcceptedOrder(OrderPayload, frozen=True):
@@ -40,6 +41,28 @@ class Cancellation(OrderPayload, frozen=True):
     partial: bool
 
 
+class EditedOrder(OrderPayload, frozen=True):
+    """`edit` counts from 1 within the order. A swap removes units and adds a line with the same `line_id`.
+
+    `total` is the order's new total in minor units. Like the first total, it includes units that were cancelled.
+    """
+
+    order_id: str
+    edit: int
+    removed: list[Line]
+    added: list[Line]
+    total: int
+    currency: str
+
+
+class RefusedEdit(OrderPayload, frozen=True):
+    """`reason` is `too_late`, `payment_failed` or `payment_changed`."""
+
+    order_id: str
+    edit: int
+    reason: str
+
+
 class ClosedOrder(OrderPayload, frozen=True):
     """`outcome` is `delivered`, `partially_delivered`, `undelivered` or `cancelled`."""
 
@@ -69,6 +92,23 @@ def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Can
     return Cancellation(decode_id(view.order_id), envelope.event.reason, lines, partial)
 
 
+def _edited(envelope: Envelope[order.OrderEdited], view: OrderView) -> EditedOrder:
+    event = envelope.event
+    added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in event.lines]
+    return EditedOrder(
+        order_id=decode_id(view.order_id),
+        edit=event.number,
+        removed=payload_lines(event.units, view),
+        added=payload_lines(added, view),
+        total=event.total.amount,
+        currency=event.total.currency,
+    )
+
+
+def _edit_refused(envelope: Envelope[order.EditRefused], view: OrderView) -> RefusedEdit:
+    return RefusedEdit(decode_id(view.order_id), envelope.event.number, envelope.event.reason)
+
+
 def _closed(envelope: Envelope[order.OrderClosed | order.OutcomeCorrected], view: OrderView) -> ClosedOrder:
     return ClosedOrder(decode_id(view.order_id), envelope.event.outcome)
 
@@ -78,6 +118,15 @@ EVENT_TYPES = (
     EventType("order.held", "An order was put on hold.", (order.HoldPlaced,), _hold),
     EventType("order.released", "One hold of an order was released.", (order.HoldReleased,), _hold),
     EventType("order.cancelled", "Some or all units were cancelled.", (order.LinesCancelled,), _cancelled),
+    EventType(
+        "order.edited",
+        "An edit was applied. The units that it removed send no `order.cancelled`.",
+        (order.OrderEdited,),
+        _edited,
+    ),
+    EventType(
+        "order.edit_refused", "An edit was not applied, so the order is unchanged.", (order.EditRefused,), _edit_refused
+    ),
     EventType(
         "order.closed",
         "An order is complete. Refunds can still follow. The event is sent again if the outcome is corrected.",

@@ -6,33 +6,46 @@ from orderwright.application.feed.envelope import Envelope
 from orderwright.application.outgoing_webhooks.events.base import EventType, OrderPayload
 from orderwright.domain import payment
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.payment.surcharge import capture_id, edit_of
 from orderwright.domain.process import OrderView
 
 
 class PaymentChange(OrderPayload, frozen=True):
-    """`amount` is in minor units. `reference` is the payment provider's ID, which several events can share."""
+    """`amount` is in minor units. `reference` is the payment provider's ID, which several events can share.
+
+    `edit` is set if the event concerns the second payment of that order edit.
+    """
 
     order_id: str
     amount: int
     currency: str
     reference: str | None
     parcel: int | None
+    edit: int | None
 
 
 def _payment(envelope: Envelope[Any], view: OrderView) -> PaymentChange | None:
     event, money = envelope.event, envelope.event.amount
     if not money.amount:
         return None
+    if isinstance(event, payment.Authorized) and not (event.taken and edit_of(event)):
+        return None  # only a second payment that the checkout has captured gets no `Captured` event
     reference = getattr(event, "reference", None) or getattr(event, "payment", None)
-    return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel)
+    edit = _edit(event, view)
+    return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel, edit)
+
+
+def _edit(event: object, view: OrderView) -> int | None:
+    edits = {decode_id(capture_id(view.order_id, number)): number for number in view.payment.surcharges}
+    return edit_of(event) or edits.get(getattr(event, "fulfillment_id", ""))
 
 
 EVENT_TYPES = (
     EventType(
         "payment.captured",
         "A worker captured money, or a person did so at the payment provider. "
-        "A payment captured at checkout is reported as parcels ship.",
-        (payment.Captured, payment.CapturedExternally),
+        "A payment captured at checkout is reported as parcels ship, and the second payment of an edit at once.",
+        (payment.Captured, payment.CapturedExternally, payment.Authorized),
         _payment,
     ),
     EventType(

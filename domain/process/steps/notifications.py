@@ -47,7 +47,7 @@ def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, con
     return StepResult(changes=((process_stream(key.order_id), (done,)),))
 
 
-def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR0911 - one case per email
+def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: C901, PLR0911, PLR0912 - one case per email
     template, number, return_email = parse_email(key.ordinal)
     if return_email:
         return _return_email(view, number, return_email)
@@ -59,7 +59,7 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
             store = parcel.created.warehouse if parcel.created else ""
             return "ready_for_pickup", (_lines_variable(parcel.units), ("store", store))
         case Template.PLACED:
-            placed = require_placed(view)
+            placed = view.order.original or require_placed(view)
             ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
             return "order_placed", (
                 _lines_variable(ordered),
@@ -72,6 +72,8 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
             return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
         case Template.CANCELLED:
             return _cancelled_email(view, number)
+        case Template.EDITED:
+            return _edited_email(view, number)
         case _:
             code = view.payment.decline_codes.get(number)
             return "payment_unfinished" if code == outside.MUST_ACT else "payment_declined", ()
@@ -114,6 +116,21 @@ def _cancelled_email(view: OrderView, cancellation: int) -> EmailContent:
     if lines is None:
         return "order_cancelled", (reason,)
     return "lines_cancelled", (reason, _lines_variable(lines))
+
+
+def _edited_email(view: OrderView, number: int) -> EmailContent:
+    """Return the email for an edit. It states the change of the total, because the total includes cancelled units."""
+    edit, surcharge = view.order.edits[number - 1], view.payment.surcharges.get(number)
+    request = edit.request
+    added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in request.lines]
+    charged = surcharge.amount.amount if surcharge and surcharge.status == "captured" else 0
+    return "order_edited", (
+        _lines_variable(added),
+        ("removed", _lines_variable(request.units)[1]),
+        ("change", "higher" if edit.increase > 0 else "lower" if edit.increase else "none"),
+        *_amount_variables(abs(edit.increase), require_placed(view).total.currency),
+        ("second_payment", str(request.due if request.paid_by else charged)),
+    )
 
 
 def _lines_variable(items: Sequence[Units]) -> tuple[str, str]:

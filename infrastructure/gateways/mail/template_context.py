@@ -32,9 +32,19 @@ _RETURN_EMAILS: Mapping[str, tuple[Variables, ...]] = {
     "replacement_created": tuple({**lines, "return_number": "1", "replacement": "1001-R1"} for lines in _LINES),
 }
 
+_EDITS: tuple[Variables, ...] = tuple(
+    {"lines": added, "removed": removed, "change": change, "amount": "700", "currency": "EUR", "second_payment": paid}
+    for added, removed, change, paid in (
+        ("2 x A, and 3 more", "1 x B, and 3 more", "none", "0"),
+        ("2 x A", "", "higher", "700"),
+        ("", "1 x B", "lower", "0"),
+    )
+)
+
 EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "order_placed": tuple({**lines, "amount": "1990", "currency": "EUR"} for lines in _LINES),
     "order_delayed": _LINES,
+    "order_edited": _EDITS,
     "parcel_shipped": ({"tracking": "1Z999", "carrier": "UPS"}, {"tracking": "1Z999"}, {"tracking": ""}),
     "ready_for_pickup": tuple({**lines, "store": "MAIN"} for lines in _LINES),
     "payment_declined": ({},),
@@ -46,7 +56,7 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
 }
 """Every email template name, with sample variables that exercise its branches during validation."""
 
-OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "ready_for_pickup", *_RETURN_EMAILS})
+OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "order_edited", "ready_for_pickup", *_RETURN_EMAILS})
 """Emails that not every shop sends. A language may omit them, in which case English is used."""
 
 _CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u200e\u200f\u061c\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
@@ -69,8 +79,17 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
     if "warehouse" in facts:
         values.setdefault("return_address", "")
     if "lines" in facts:
-        more = _MORE_SUFFIX.search(facts["lines"])
-        listed = facts["lines"][: more.start()] if more else facts["lines"]
-        values["lines"] = [one_line(line) for line in _LINE_SEPARATOR.split(listed)]
-        values["more"] = int(more[1]) if more else 0
+        values["lines"], values["more"] = _split_lines(facts["lines"])
+    if "removed" in facts:
+        values["removed"], values["more_removed"] = _split_lines(facts["removed"])
+    if "second_payment" in facts:
+        paid = int(facts["second_payment"])
+        values["second_payment"] = amount(paid, facts["currency"], locale_) if paid else ""
     return values
+
+
+def _split_lines(text: str) -> tuple[list[str], int]:
+    """Return the listed lines, and the number of lines that were left out."""
+    more = _MORE_SUFFIX.search(text)
+    listed = text[: more.start()] if more else text
+    return [one_line(line) for line in _LINE_SEPARATOR.split(listed) if line], int(more[1]) if more else 0

@@ -13,7 +13,7 @@ from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.table import Table
 from orderwright.application.projections.write_batch import SqlRowStore
 from orderwright.domain.event_types import EVENT_TYPES
-from orderwright.domain.order import OrderClosed, OrderPlaced
+from orderwright.domain.order import OrderClosed, OrderEdited, OrderPlaced
 from orderwright.domain.process import StepFailed
 from orderwright.domain.returns import status_after
 from orderwright.infrastructure.postgres.queries import load
@@ -29,7 +29,7 @@ class Overview(Projection):
 
     name = "overview"
     built_in = True
-    decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced}
+    decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced, OrderEdited}
     has_shared_rows = True  # the counts by minute
     skus = Table("order_articles_v1", {"sku": "text", "placed_position": "bigint"}, key=["sku", "placed_position"])
     rates = Table(
@@ -57,6 +57,10 @@ class Overview(Projection):
             for line in envelope.event.lines
         }:
             store.insert(self.skus, sorted(skus))
+        if added := [
+            (item.stream, line.sku) for item in events if item.kind is OrderEdited for line in item.event.lines
+        ]:
+            store.execute(_SQL["add_skus"], {"streams": [row[0] for row in added], "skus": [row[1] for row in added]})
         if decisions := [
             (envelope.position, envelope.at, actor, envelope.stream, envelope.kind.__name__)
             for envelope in events

@@ -23,6 +23,14 @@ ON CONFLICT (minute) DO UPDATE
 SET accepted = rates.accepted + excluded.accepted, closed = rates.closed + excluded.closed,
     died = rates.died + excluded.died
 
+-- Indexes the SKUs that edits added. The order may already have them.
+-- name: add_skus
+INSERT INTO order_articles_v1 (sku, placed_position)
+SELECT n.sku, e.position
+FROM unnest(%(streams)s::text[], %(skus)s::text[]) AS n(stream, sku)
+JOIN events e ON e.stream = n.stream AND e.version = 1
+ON CONFLICT DO NOTHING
+
 -- name: levels
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, l.received, l.shipped, l.adjusted, l.position,
     l.updated_at
