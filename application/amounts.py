@@ -5,7 +5,7 @@ Each input has its own released grammar, which must keep its meaning. The table 
 | Function                       | Input                      | `5`   | `5.5` | `5.50` | `1,040.50` | `1,040` |
 |--------------------------------|----------------------------|-------|-------|--------|------------|---------|
 | `parse_decimal_or_minor_units` | `--amount`                 | 0.05  | error | 5.50   | error      | error   |
-| `parse_exact_decimal`          | `--fee`                    | error | error | 5.50   | error      | error   |
+| `parse_exact_decimal`          | `--fee`, order edits       | error | error | 5.50   | error      | error   |
 | `parse_major_units`            | Dashboard forms            | 5.00  | 5.50  | 5.50   | error      | error   |
 | `parse_grouped_amount`         | Stripe's payments export   | 5.00  | 5.50  | 5.50   | 1040.50    | 1040.00 |
 | `parse_spreadsheet_amount`     | Imported order files       | 5.00  | 5.50  | 5.50   | 1040.50    | error   |
@@ -52,6 +52,15 @@ def parse_exact_decimal(text: str, currency: str) -> int | None:
     if not re.fullmatch(rf"0|[0-9]{{1,15}}{separator}[0-9]{{{places}}}", text):
         return None
     return int(re.sub("[.,]", "", text))
+
+
+def parse_price(text: str, currency: str, field: str) -> int:
+    """Parse like `parse_exact_decimal`, but raise `CommandRefused` for other text."""
+    if (amount := parse_exact_decimal(text, currency)) is None:
+        places = EXPONENTS[currency]
+        reason = f"write the amount in {currency} with {places or 'no'} decimal places, such as {5:.{places}f}"
+        raise CommandRefused(reason, field=field)
+    return amount
 
 
 def parse_major_units(text: str, currency: str, *, field: str = "amount", allow_zero: bool = False) -> int:

@@ -137,6 +137,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
     from orderwright.domain.process.order_problems import money_owed
+    from orderwright.domain.values import subtract_units
 
     next_at = time.monotonic() + REPORT_INTERVAL_S
     while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
@@ -147,7 +148,8 @@ def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, b
     if order.cancellations == before:
         cli.echo(f"{decode_id(order_id)}: too late, already shipped")
         return REFUSED
-    cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in order.cancelled)
+    total = subtract_units(order.cancelled, order.edited_out) if order.edited_out else order.cancelled
+    cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in total)
     cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")
     for item in money_owed(loaded.view):
         cli.echo(f"{item.problem}. {item.action}\n{item.command}")

@@ -1,11 +1,14 @@
 """`orderwright orders edit`: swap, add and remove goods before they ship."""
 
 import re
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
@@ -16,7 +19,9 @@ from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note,
 if TYPE_CHECKING:
     from orderwright.domain.order.editing import NewLine, Swap
 
-_SWAP = re.compile(r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?P<sku>.+?)(?::(?P<amount>[0-9.,]+))?")
+_SWAP = re.compile(
+    r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?:(?P<sku>.+):(?P<amount>[^:]*)|(?P<plain_sku>[^:]+))"
+)
 _ADD = re.compile(r"(?P<sku>.+):(?P<quantity>[0-9]{1,9}):(?P<amount>[^:]+)")
 
 
@@ -30,7 +35,8 @@ def edit(  # noqa: PLR0913 - one argument per option
         typer.Option(
             metavar="LINE:SKU",
             help="replace the line's unshipped units at the same price; 2x1:SKU replaces one unit of line 2, and "
-            "2:SKU:29.90 sets the price of all replaced units; repeatable",
+            "2:SKU:29.90 sets the price of all replaced units; without a price, put a colon after a SKU that contains "
+            "one; repeatable",
         ),
     ] = None,
     add: Annotated[
@@ -64,10 +70,14 @@ def edit(  # noqa: PLR0913 - one argument per option
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
         currency = handler.currency(parse_id(order_id, "ORDER"))
+
+        def is_sku(text: str) -> bool:
+            return bool(runtime.queries.stock.levels(sku=encode_id(text), limit=1))
+
         request = EditOrder(
             checked_id(order_id),
-            swap=[_parse_swap(text, currency) for text in swap or ()],
-            add=[_parse_add(text, currency) for text in add or ()],
+            swap=[parse_swap(text, currency, is_sku) for text in swap or ()],
+            add=[parse_add(text, currency) for text in add or ()],
             remove=parse_lines(remove, "--remove"),
             payment=payment,
             paid_by=paid_by,
@@ -79,17 +89,27 @@ def edit(  # noqa: PLR0913 - one argument per option
     return report(cli, request.order_id, result, dry_run=dry_run)
 
 
-def _parse_swap(text: str, currency: str) -> "Swap":
+def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> "Swap":
+    """Parse `LINE[xQUANTITY]:SKU[:AMOUNT]`. The last of several colons always starts the amount, which may be empty."""
     from orderwright.domain.order.editing import Swap
 
     if not (match := _SWAP.fullmatch(text)):
         raise Usage(f"--swap {text}: expected LINE:SKU or LINE:SKU:AMOUNT, such as 1:SHIRT-L")
-    amount = _parse_amount(match["amount"], currency, f"--swap {text}") if match["amount"] else None
+    sku, price, amount = match["sku"] or match["plain_sku"], match["amount"], None
+    if price:
+        advice = f". If the SKU is {sku}:{price}, write {text}: with a final colon"
+        amount = _parse_amount(price, currency, f"--swap {text}", advice)
+        if is_sku(f"{sku}:{price}"):
+            padded = f"0{price}" if amount else f"{0:02.{EXPONENTS[currency]}f}"
+            raise Usage(
+                f"--swap {text}: {price} could be a price or part of a SKU{advice}. For a price, write {padded}"
+            )
     quantity = int(match["quantity"]) if match["quantity"] else None
-    return Swap(line=int(match["line"]), sku=match["sku"], quantity=quantity, amount=amount)
+    return Swap(line=int(match["line"]), sku=sku, quantity=quantity, amount=amount)
 
 
-def _parse_add(text: str, currency: str) -> "NewLine":
+def parse_add(text: str, currency: str) -> "NewLine":
+    """Parse `SKU:QUANTITY:AMOUNT`. All other colons belong to the SKU."""
     from orderwright.domain.order.editing import NewLine
 
     if not (match := _ADD.fullmatch(text)):
@@ -98,10 +118,10 @@ def _parse_add(text: str, currency: str) -> "NewLine":
     return NewLine(sku=match["sku"], quantity=int(match["quantity"]), amount=amount)
 
 
-def _parse_amount(text: str, currency: str, option: str) -> int:
-    from orderwright.application.amounts import parse_exact_decimal
+def _parse_amount(text: str, currency: str, option: str, advice: str = "") -> int:
+    from orderwright.application.amounts import parse_price
 
-    if (amount := parse_exact_decimal(text, currency)) is None:
-        places = EXPONENTS[currency]
-        raise Usage(f"{option}: write the amount in {currency} with {places} decimal places, such as {5:.{places}f}")
-    return amount
+    try:
+        return parse_price(text, currency, "amount")
+    except CommandRefused as error:
+        raise Usage(f"{option}: {error.reason}{advice}") from None

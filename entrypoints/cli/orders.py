@@ -117,7 +117,7 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     if cli.output_format != "table":
         cli.object(order)
         return
-    placed = {**order["events"][0]["data"], "person": order["person"]}
+    placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
     details = format_details(placed, lambda amount: format_money(amount, order["currency"]))
     amounts = list(_AMOUNT_FIELDS)
     if order["paid_at_checkout"]:
@@ -129,7 +129,7 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     for title, key, columns in _SECTIONS:
         if formatted[key]:
             print(f"\n{title}")
-            cli.rows(formatted[key], columns)
+            cli.rows(formatted[key], [*columns, "edited"] if key == "lines" and order["edits"] else columns)
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(order["attention"])
@@ -143,6 +143,7 @@ _AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
 _SECTIONS = (
     ("HOLDS", "hold_details", ["name", "reason", "by", "placed_at", "until", "rule_reason"]),
     ("LINES", "lines", ["number", "sku", "quantity", "amount", "name"]),
+    ("EDITS", "edits", ["number", "status", "removed", "added", "second_payment", "reason"]),
     ("PARCELS", "parcels", ["number", "warehouse", "units", "state", "carrier", "tracking"]),
     ("NOTES", "notes", ["at", "type", "by", "note"]),
     ("EVENTS", "events", ["position", "at", "stream", "type", "summary"]),
@@ -152,17 +153,28 @@ _SECTIONS = (
 
 def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
+    from orderwright.application.queries.order_edits import edit_summaries, line_changes
+    from orderwright.domain.process.edits import revision
+    from orderwright.domain.process.steps.context import require_placed
+
     order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
+    edited = line_changes(order.view)
     return {
         **asdict(order.summary),
         "holds": list(dict.fromkeys(order.summary.holds)),
         "hold_details": [_hold_row(hold) for hold in order.view.order.holds.values()],
         "person": order.person,
-        "lines": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.lines],
+        "lines": [
+            {**structs.asdict(line), "sku": decode_id(line.sku), "edited": edited.get(line.number, "")}
+            for line in order.lines
+        ],
         "parcels": order.summary.parcel_details,
         "paid_at_checkout": order.paid_at_checkout,
         "unpaid": order.unpaid,
+        "settled": [structs.asdict(part) for part in require_placed(order.view).settled],
+        "edits": [asdict(edit) for edit in edit_summaries(order.view)],
+        "revision": revision(order.view),
         "attention": [item_row(item) for item in order.attention],
         "notes": [_note_row(_event_row(event)) for event in order.notes],
         "events": [_event_row(event) for event in order.events],

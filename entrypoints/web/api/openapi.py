@@ -107,6 +107,8 @@ def _responses(operation: Operation, references: Mapping[Any, Schema]) -> Schema
     if result is SubmitResult:
         successes = {"200": "The same order was accepted earlier.", "201": "The order is stored."}
         errors["409"] = "An order with this ID but different content exists."
+    if operation.path.endswith("/edit"):
+        errors["409"] = "The order has changed since `revision`, or another edit or a cancellation is in progress."
     problem = {error_responses.MEDIA_TYPE: {"schema": references[error_responses.Problem]}}
     return {
         status: {"description": text, "content": content if status in successes else problem}

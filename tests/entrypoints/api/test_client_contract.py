@@ -339,3 +339,32 @@ def test_a_parcel_shows_store_pickup_and_its_readiness(client, shop):
         assert client.get_order("o1").parcels[0].status == status
     with pytest.raises(CommandRefused, match="pickup order has no address"):
         client.execute(commands.CreateReturn("o1", label=True))
+
+
+def test_an_edit_is_previewed_applied_once_and_then_a_conflict(client, shop, database):
+    shop.policy = Policy(sender="person")
+    start(shop, "1")
+    drive(shop, lambda: "PickAccepted" in shop.event_types("1"), wake_ready_jobs=True)
+    before = client.get_order("1")
+    edit = commands.EditOrder(
+        "1",
+        swap=[commands.Swap(line=2, sku="lid/1:2")],
+        add=[commands.NewLine(sku="vase", quantity=2, amount=900, tax=100, name="Vase", line_id="L9")],
+        remove={1: 1},
+        payment="tok_second",
+        revision=before.revision,
+    )
+    preview = client.execute(edit, dry_run=True).effect
+    assert [(line.number, line.sku, line.amount) for line in preview.added] == [(3, "lid/1:2", 3000), (4, "vase", 900)]
+    assert (preview.surcharge.amount, [item.sku for item in preview.out_of_stock]) == (566, ["lid/1:2", "vase"])
+    assert (client.get_order("1"), client.execute(edit, key="k").effect) == (before, preview)
+    assert [item.status for item in client.get_order("1").edits] == ["pending"]
+    drive(shop, lambda: "OrderEdited" in shop.event_types("1"), wake_ready_jobs=True)
+    assert client.execute(edit, key="k").status is Status.DUPLICATE
+    with pytest.raises(commands.OrderChanged, match="revision 3, not 1"):
+        client.execute(edit)
+    after = client.get_order("1")
+    assert (after.total, after.captured, after.edits[0].status) == (before.total + 566, 566, "applied")
+    assert [(line.sku, line.cancelled) for line in after.lines] == [("cup", 1), ("pot", 1), ("lid/1:2", 0), ("vase", 0)]
+    events = [envelope.to_dict() for envelope in client.events(order_id="1")]
+    assert ("tok_second" in str(events), "lid%2F" in str([e for e in events if "Edit" in e["type"]])) == (False, False)

@@ -132,3 +132,18 @@ def test_each_token_has_its_own_rate_limit(database, monkeypatch):
         monkeypatch.setattr("orderwright.entrypoints.client.http_transport.time", fake_time)
         assert client.get_stock("cup").available == 0
         assert now[0] == 1, "the client waited for Retry-After"
+
+
+def test_an_edit_needs_the_payments_scope_only_for_a_second_payment(api):
+    assert api.send("POST", "/orders", json=document(order_id="edited")).status == 201
+    token = api.tokens.create("support", [Scope.ORDERS], actor="test")
+    edit = partial(api.send, "POST", "/orders/edited/edit")
+    add = {"add": [{"sku": "LID", "quantity": 1, "amount": 700}]}
+    for payment in ({"payment": "tok_second"}, {"paid_by": "Cash"}):
+        assert edit(json=add | payment, token=token).status == 403
+    assert edit(json=add, token=token).json()["errors"][0]["field"] == "payment"
+    assert edit(json={"swap": [{"line": 1, "sku": "LID", "price": 700}]}).status == 422
+    conflict = edit(json={"swap": [{"line": 1, "sku": "LID"}], "revision": 7}, token=token)
+    assert (conflict.status, conflict.json()["type"]) == (409, "urn:orderwright:problem:order-changed")
+    assert edit(json={"swap": [{"line": 1, "sku": "LID"}], "revision": 1}, token=token).status == 200
+    assert "409" in api.send("GET", "/openapi.json").json()["paths"]["/orders/{order_id}/edit"]["post"]["responses"]
