@@ -9,6 +9,7 @@ from typing import Any
 import psycopg
 
 from orderwright import OrderProducer
+from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.e2e.program import Program, order_line
@@ -62,6 +63,21 @@ class Shop:
         """Return the amounts of the order's captures, voids or refunds at the gateway, once the worker is idle."""
         await_that(self.is_idle)
         return [row[0] for row in self._simulator.rows(f"SELECT amount FROM {table} WHERE order_id = ?", order_id)]
+
+    def valid_labels(self, order_id: str) -> list[str]:
+        """Return the tracking numbers of the order's labels that the carrier has not refunded."""
+        await_that(self.is_idle)
+        query = "SELECT tracking FROM labels WHERE fulfillment_id LIKE ? || '+%' AND refunded_at IS NULL"
+        return [row[0] for row in self._simulator.rows(query, order_id)]
+
+    def receive(self, *skus: str) -> None:
+        """Add 10 units of each SKU to the stock."""
+        for sku in skus:
+            self._runtime.handler().execute(ReceiveStock("MAIN", sku, 10, delivery="extra"), actor="test")
+
+    def allocated(self, sku: str) -> int:
+        await_that(self.is_idle)
+        return sum(row.allocated for row in self._runtime.queries.stock.levels(sku=sku))
 
     def on_hand(self, sku: str) -> int:
         await_that(self.is_idle)

@@ -147,3 +147,27 @@ def test_order_id_with_dot_segments_never_leads_to_another_order(shop, user):
     assert "Order a/../W-9" in user.text()
     assert shop.ledger("voids", "W-9") == []
     assert shop.rows("SELECT stage FROM order_summary_v1 WHERE order_id LIKE 'a%%W-9'") == [("cancelled",)]
+
+
+def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
+    shop.receive("SHIRT-M", "SHIRT-L")
+    shop.process_orders("SIZE", lines=[{"sku": "SHIRT-M", "quantity": 1, "amount": 2500}], total=2500)
+    [old_label] = shop.valid_labels("SIZE")
+    user.click_link("Warehouse")
+    user.wait_for_text("SHIRT-M")
+    open_form(user, "SIZE", "Edit items")
+    user.fill("SHIRT-L" + Keys.ENTER, "Swap for SKU")
+    user.wait_for_text(f"1 {TIMES} SHIRT-L for EUR 25.00", "are in stock", "contents of parcel 1 change")
+    assert shop.valid_labels("SIZE") == [old_label]
+    user.confirm("Edit the order, for a new total of EUR 25.00")
+
+    [new_label] = shop.valid_labels("SIZE")
+    user.visit("/order/SIZE")
+    user.wait_for_text("1 replaced by edit 1", "Added by edit 1 in place of line 1", new_label)
+    assert (new_label != old_label, shop.allocated("SHIRT-M"), shop.allocated("SHIRT-L")) == (True, 0, 1)
+    user.click_link("Warehouse")
+    assert "SHIRT-M" not in user.wait_for_text("SHIRT-L")
+    user.click_button("Mark shipped", beside="SIZE")
+    user.confirm(f"Ship 1 {TIMES} SHIRT-L and capture EUR 25.00")
+    ledger = [shop.ledger(table, "SIZE") for table in ("authorizations", "captures", "voids", "refunds")]
+    assert (ledger, shop.on_hand("SHIRT-M"), shop.on_hand("SHIRT-L")) == ([[2500], [2500], [], []], 10, 9)

@@ -9,7 +9,7 @@ For backward compatibility, the server applies the action immediately if the for
 """
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from hashlib import sha256
@@ -17,6 +17,7 @@ from hashlib import sha256
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Units
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
@@ -37,6 +38,8 @@ class Preview:
     effect: object
     apply: Callable[[], Redirect]
     details: Sequence[str] = ()
+    sections: Sequence[tuple[str, str]] = ()
+    """Pairs of a title and its text."""
     warning: str = "This cannot be undone."
 
     @property
@@ -68,8 +71,12 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
     action: str = "",
     warning: str = "",
     details: Sequence[str] = (),
+    explain: Callable[[Effect], Iterable[tuple[str, str]]] | None = None,
 ) -> ViewResult:
-    """Run a command after confirmation. `action` starts the summary, for example `Cancel {units}`."""
+    """Run a command after confirmation. `action` starts the summary, for example `Cancel {units}`.
+
+    `explain` returns the preview's `sections`.
+    """
     if "confirmed" not in context.request.form:
         return run_command(context, command, success, action)
     key = idempotency_key(context.request)
@@ -78,11 +85,12 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
         result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)
         if not result.applied:
             return _report(context, result, success, action)
-        effect = result.effect
+        effect, has_many_lines = result.effect, len(result.effect.units) > MAX_INLINE_LINES
         return Preview(
             summary=describe(effect, action),
             effect=effect,
-            details=[*(_unit_texts(effect.units) if len(effect.units) > MAX_INLINE_LINES else ()), *details],
+            details=[*(_unit_texts(effect.units) if has_many_lines and not explain else ()), *details],
+            sections=list(explain(effect)) if explain else (),
             warning=f"{warning} This cannot be undone.".strip(),
             apply=lambda: run_command(context, command, success, action, effect),
         )
@@ -101,6 +109,8 @@ def run_command(
 
 def describe(effect: Effect, action: str) -> str:
     """Describe an effect in one sentence, such as "Refund EUR 20.00"."""
+    if effect.total:
+        return f"Edit the order, for a new total of {format_money(effect.total)}"
     units = ", ".join(_unit_texts(effect.units))
     if len(effect.units) > MAX_INLINE_LINES:
         units = f"{sum(item.quantity for item in effect.units)} units in {len(effect.units)} lines"

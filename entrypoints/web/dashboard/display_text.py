@@ -10,6 +10,7 @@ from orderwright.domain.process.ordinals import Template, parse_email
 __all__ = [
     "ADDRESS",
     "BREAKERS",
+    "EDIT_TONES",
     "FULFILLMENTS",
     "NAVIGATION",
     "PAYMENTS",
@@ -22,6 +23,7 @@ __all__ = [
     "decode_id",
     "email_description",
     "format_duration",
+    "job_subject",
     "sentence",
     "spaced",
     "status",
@@ -94,6 +96,7 @@ RETURN_TONES: Mapping[str, str] = {
     "received": "warning",
     "settled": "success",
 }
+EDIT_TONES: Mapping[str, str] = {"pending": "warning", "applied": "success", "refused": "danger"}
 RETURN_ACTIONS: Mapping[str, Mapping[str, str]] = {
     "requested": {"approve_return": "Approve", "reject_return": "Reject"},
     "received": {"settle_return": "Settle"},
@@ -119,6 +122,7 @@ _EMAILS = {
     Template.DELAYED: "delay notice",
     Template.REFUNDED: "refund notice",
     Template.CANCELLED: "cancellation notice",
+    Template.EDITED: "edit notice",
 }
 _EVENTS = {
     "HandedOver": "Shipped",
@@ -129,6 +133,8 @@ _EVENTS = {
     "AssignmentExtended": "Units added to a parcel",
     "UnitsRestored": "Missing units back in stock",
     "DeliveryWithdrawn": "Delivery outcome withdrawn",
+    "EditRefused": "Edit not applied",
+    "UnitsAdded": "Units added to the parcel",
     "RefundPromised": "Refund approved",
     "RefundBounced": "Refund failed",
 }
@@ -145,6 +151,12 @@ def email_description(part: int, ordinal: int) -> str:
     if return_email:
         return f"{status(return_email.name)} (return {number})"
     return _EMAILS.get(template, "payment failure notice").format(parcel=part)
+
+
+def job_subject(step: str, part: int) -> str:
+    """Return what a job's `part` identifies, such as "parcel 2", or "" for the whole order."""
+    noun = {"return_label": "return", "surcharge": "edit"}.get(step, "parcel")
+    return f"{noun} {part}" if part and step not in {"cancel", "void"} else ""
 
 
 def sentence(name: str) -> str:

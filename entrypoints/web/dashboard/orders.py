@@ -23,6 +23,7 @@ from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.queries.order_detail import OrderDetail, OrderEvent
+from orderwright.application.queries.order_edits import edit_summaries, line_changes, second_payments
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
@@ -91,7 +92,11 @@ def show(context: RequestContext, order_id: str) -> Page:
             number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
         ],
         "return_entries": [return_entry(view, number) for number in view.returns.by_number],
-        "breakdown": price_breakdown(require_placed(view)),
+        "edits": edit_summaries(view),
+        "line_changes": line_changes(view),
+        "edited_out": by_line(view.order.edited_out),
+        "amounts": _line_amounts(order),
+        "breakdown": _edited_breakdown(order),
         "payments": list(payment_records(order)),
         "tracking_url": context.services.tracking_url,
         "dead_letters": []
@@ -149,6 +154,7 @@ def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:
         ("collect", "Resolve payment", bool(order.unpaid or cancelled_surplus(view))),
         ("release", "Release", is_open and bool(view.order.holds)),
         ("hold", "Hold", is_unshipped),
+        ("edit_order", "Edit items", is_unshipped and not (view.order.editing or view.returns.link)),
         ("address", "Change address", is_unshipped),
         ("cancel", "Cancel", is_unshipped),
         (
@@ -185,14 +191,36 @@ def price_breakdown(placed: OrderPlaced) -> list[tuple[str, int]]:
     return [("Subtotal", subtotal), *charges, *adjustments]
 
 
+def _line_amounts(order: OrderDetail) -> dict[int, int]:
+    """Return each line's amount without the order's tax and discount, and without the units that edits removed."""
+    removed, amounts = by_line(order.view.order.edited_out), {}
+    for line in order.lines:
+        kept = line.quantity - removed[line.number]
+        amounts[line.number] = line.amount * kept // line.quantity - line.share * kept // line.quantity
+    return amounts
+
+
+def _edited_breakdown(order: OrderDetail) -> list[tuple[str, int]]:
+    """Return the price breakdown for the current lines. Removed units take their share of tax and discount along."""
+    placed = require_placed(order.view)
+    _, *others = price_breakdown(order.view.order.original or placed)
+    rows = [("Subtotal", sum(_line_amounts(order).values())), *others]
+    if rest := placed.total.amount - sum(amount for _, amount in rows):
+        parts = " and ".join(name for name in ("tax", "discount") if getattr(placed, name))
+        rows.append((f"Change in {parts}" if parts else "Rounding", rest))
+    return rows
+
+
 def payment_records(order: OrderDetail) -> Iterator[tuple[str, str, int]]:
-    """Yield (label, state, amount) for each refund, dispute and payment made outside Orderwright."""
+    """Yield (label, state, amount) for each second payment, refund, dispute and payment made outside Orderwright."""
     view = order.view
     for event in order.events:
         if label := EXTERNAL_EVENTS.get(event.type):
             yield label, "at provider", event.recorded.event.amount.amount
     for part in view.order.placed.settled if view.order.placed else ():
         yield f"Paid by {spaced(part.by)}", "", part.amount
+    for number, state, amount in second_payments(view):
+        yield f"Payment for edit {number}", state, amount.amount
     for number, refund in sorted(view.payment.refunds.items()):
         states = sorted({spaced(share.state) for share in refund.shares.values()})
         yield f"Refund {number}", ", ".join(states), refund.amount()
@@ -217,6 +245,7 @@ def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     yield from ((name, getattr(summary, name)) for name in _COUNTS)
     yield "holds", ", ".join(map(hold_label, order.view.order.holds.values()))
     yield "cancellation", summary.cancelling and "requested"
+    yield from ((f"edit {edit.request.number}", edit.status) for edit in order.view.order.edits)
     yield "failed steps", ", ".join(spaced(step) for step, _, _ in order.view.process.failed)
     if isinstance(person, Mapping):
         yield "address", ", ".join(filter(None, person["ship_to"].values()))
@@ -229,6 +258,7 @@ def _payment_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     yield from ((name, format_money(value, summary.currency)) for name in _AMOUNTS if (value := getattr(summary, name)))
     yield "payment method", f"version {len(order.view.order.payment_tokens())}"
     yield "pending payment request", payment.open and payment.open.operation
+    yield from ((f"payment for edit {number}", state) for number, state, _ in second_payments(order.view))
     for number, refund in payment.refunds.items():
         yield f"refund {number}", ", ".join(status(share.state) for share in refund.shares.values())
     for number, dispute in enumerate(payment.disputes.values(), start=1):

@@ -5,6 +5,7 @@ from werkzeug.routing import BaseConverter, Map, Rule
 from orderwright.entrypoints.web.dashboard import (
     dead_letters,
     needs_attention,
+    order_edit,
     order_list,
     orders,
     outgoing_webhooks,
@@ -28,6 +29,7 @@ ROUTES = (
     *needs_attention.ROUTES,
     *order_list.ROUTES,
     *orders.ROUTES,
+    *order_edit.ROUTES,
     *shipping.ROUTES,
     *returns.ROUTES,
     *dead_letters.ROUTES,

@@ -1,0 +1,174 @@
+"""The dashboard form that swaps, adds and removes goods of an order, and the text of its preview."""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from werkzeug import Request
+
+from orderwright.application.amounts import parse_price
+from orderwright.application.commands.edit_order import EditOrder
+from orderwright.application.commands.result import Effect, OrderChanged
+from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import validate_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.domain.process.edits import revision
+from orderwright.domain.values import Money, Units, by_line
+from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command
+from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_id, whole_number
+from orderwright.entrypoints.web.dashboard.orders import form_lines
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.route_types import action_routes
+
+MAX_FORM_LINES = 100
+NEW_ROWS = (1, 2, 3)
+_MAX_REVISION = 10**9
+_CHANGED = (
+    "the order changed after you opened this form. The form now shows its current items, so check your entries and "
+    "review the edit again"
+)
+
+
+def form(name: str, context: RequestContext, order_id: str) -> Page:
+    """Show the order's unshipped lines, with the revision on which the edit will be based."""
+    order = context.services.runtime.queries.order_detail.get(parse_id(order_id))
+    view = order.view
+    data = {
+        "order_id": order_id,
+        "currency": order.summary.currency,
+        "revision": revision(view),
+        "lines": form_lines(order, by_line(open_units(view.order, view.handed_over()))),
+        "max_lines": MAX_FORM_LINES,
+        "new_rows": NEW_ROWS,
+        "filled_rows": _filled(context.request, "new_line"),
+    }
+    return Page(f"forms/{name}.html", data)
+
+
+def edit(context: RequestContext, order_id: str) -> ViewResult:
+    """Request the edit after confirmation. If the order has changed since the form was shown, report a conflict."""
+    request, handler = context.request, context.services.handler
+    currency, numbers = handler.currency(parse_id(order_id)), _filled(request, "line")
+    removed = {number: whole_number(request, f"line_{number}_remove", maximum=MAX_QUANTITY) for number in numbers}
+    command = EditOrder(
+        order_id,
+        swap=[swap for number in numbers if (swap := _swap(request, number, currency))],
+        add=[_new_line(request, row, currency) for row in _filled(request, "new_line")],
+        remove={number: quantity for number, quantity in removed.items() if quantity},
+        payment=_text(request, "payment") or None,
+        paid_by=_text(request, "paid_by") or None,
+        revision=whole_number(request, "revision", maximum=_MAX_REVISION),
+        notify="notify" in request.form,
+        note=note(request),
+    )
+    done = Redirect("Edit requested.", "order", {"order_id": order_id})
+    try:
+        return confirm_command(
+            context, command, done, subject=f"Order {order_id}", explain=lambda effect: _explain(command, effect)
+        )
+    except OrderChanged as error:
+        view = handler.load_order(parse_id(order_id)).view
+        is_busy = view.order.editing or view.order.cancelling
+        reason = _CHANGED if command.revision != revision(view) else error.reason
+        pending = ". Another change of the order is still in progress" if is_busy and reason is _CHANGED else ""
+        raise CommandRefused(reason + pending, field="conflict") from None
+
+
+def _filled(request: Request, prefix: str) -> list[int]:
+    """Return the numbers of the rows that have any input. Their fields are named `PREFIX_NUMBER_FIELD`."""
+    matches = (re.fullmatch(prefix + "_([0-9]{1,6})_[a-z]+", name) for name in request.form if _text(request, name))
+    return sorted({int(match[1]) for match in matches if match})
+
+
+def _swap(request: Request, number: int, currency: str) -> Swap | None:
+    prefix = f"line_{number}_"
+    if not any(_text(request, prefix + name) for name in ("sku", "name", "units", "price")):
+        return None
+    price = _text(request, prefix + "price")
+    return Swap(
+        line=number,
+        sku=_sku(request, prefix + "sku"),
+        name=_text(request, prefix + "name"),
+        quantity=_units(request, prefix + "units") if _text(request, prefix + "units") else None,
+        amount=parse_price(price, currency, prefix + "price") if price else None,
+    )
+
+
+def _new_line(request: Request, row: int, currency: str) -> NewLine:
+    prefix = f"new_line_{row}_"
+    return NewLine(
+        sku=_sku(request, prefix + "sku"),
+        quantity=_units(request, prefix + "units"),
+        amount=parse_price(_text(request, prefix + "price"), currency, prefix + "price"),
+        name=_text(request, prefix + "name"),
+        weight_g=whole_number(request, prefix + "weight", maximum=MAX_WEIGHT),
+    )
+
+
+def _text(request: Request, name: str) -> str:
+    return request.form.get(name, "").strip()
+
+
+def _sku(request: Request, name: str) -> str:
+    if not (text := _text(request, name)):
+        raise CommandRefused("enter the SKU, or clear the other fields of this line", field=name)
+    return validate_id(text, name)
+
+
+def _units(request: Request, name: str) -> int:
+    if not (units := whole_number(request, name, maximum=MAX_QUANTITY)):
+        raise CommandRefused("enter a number of units above zero", field=name)
+    return units
+
+
+def _explain(command: EditOrder, effect: Effect) -> Iterator[tuple[str, str]]:
+    assert effect.total is not None  # noqa: S101 - every edit has one
+    if effect.units:
+        yield "Removed", _listed(effect.units)
+    for line in effect.added:
+        price = format_money(Money(amount=line.amount, currency=effect.total.currency))
+        share = ", including its share of the order's tax and discount" if line.share else ""
+        yield f"New line {line.number}", f"{line.quantity} {TIMES} {line.sku} for {price}{share}"
+    yield "Money", " ".join(_money(command, effect)) or "The order's payment covers the new total."
+    yield "Stock", " ".join(_stock(effect))
+    yield "Parcels", " ".join(_parcels(effect))
+    yield "Email", "The customer gets an email." if command.notify else "The customer gets no email."
+
+
+def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
+    for amount, text in (
+        (effect.surcharge, "is charged to the payment token at once. If that fails, the order stays as it is"),
+        (effect.settled, f"is recorded as paid by {command.paid_by}"),
+        (effect.released, "of the authorization is released"),
+        (effect.refunded, f"is refunded {effect.refund_condition}".strip()),
+        (effect.owed, "is owed to the customer, and you must pay it back yourself"),
+    ):
+        if amount:
+            yield f"{format_money(amount)} {text}."
+
+
+def _stock(effect: Effect) -> Iterator[str]:
+    if effect.units:
+        yield "Any stock that is allocated to the removed units is released."
+    if effect.out_of_stock:
+        yield f"Out of stock: {_listed(effect.out_of_stock)}. The order's shipping policy applies."
+    elif effect.added:
+        yield "The new units are in stock."
+
+
+def _parcels(effect: Effect) -> Iterator[str]:
+    for number in effect.changed_parcels:
+        yield f"The contents of parcel {number} change, so do not use a label that you printed for it."
+    if effect.added:
+        yield "The new units join a waiting parcel where they can, which then gets a new label."
+    elif not effect.changed_parcels:
+        yield "The contents of the parcels stay the same."
+
+
+def _listed(units: Sequence[Units]) -> str:
+    return ", ".join(f"{item.quantity} {TIMES} {item.sku}" for item in units)
+
+
+ROUTES = action_routes("/edit/<key:order_id>", "edit_order", edit, form)
