@@ -128,7 +128,7 @@ class DemoRun:
             self._failure = f"the simulated shop failed: {error}"
 
     def _submit(self, runtime: Runtime, users: SimulatedUsers) -> None:
-        """Submit all orders, and cancel a few immediately on behalf of their customers."""
+        """Submit all orders, and cancel or edit a few immediately on behalf of their customers."""
         to_cancel = [order["order_id"] for index, order in enumerate(self._orders) if scenario.customer_cancels(index)]
         cancelled: set[str] = set()
 
@@ -136,6 +136,7 @@ class DemoRun:
             due = [order_id for order_id in to_cancel[: read // scenario.CANCEL_EVERY] if order_id not in cancelled]
             cancelled.update(due)
             users.cancel_orders(due)
+            users.edit_orders(self._orders[:read])
 
         report = submit_lines(
             iter(self._lines),
@@ -192,7 +193,7 @@ class DemoRun:
             theirs={kind: ledger[kind] for kind in ("authorized", "captured", "voided", "refunded")},
             stock=summary.stock(runtime.queries.event_log),
             parcels=summary.parcel_totals(runtime.queries.event_log),
-            people=users.action_counts,
+            people=users.action_counts | users.applied_edits(),
             faults=ledger["faults"],
             events=runtime.queries.event_count(),
             restarts=self._supervisor.restarts,

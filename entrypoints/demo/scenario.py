@@ -18,6 +18,8 @@ WAREHOUSES: Mapping[str, tuple[str, ...]] = {ROTTERDAM: EUROPE, SEATTLE: AMERICA
 FIRST_SHARE = 0.7
 SECOND_SHARE = 0.4
 CANCEL_EVERY = 97
+EDIT_EVERY = 37
+EDITS = ("edited at the same price", "edited to a lower total", "edited to a higher total")
 AFTER_SALES_EVERY = 41
 AFTER_SALES = ("refunded", "returned", "returned", "exchanged", "reshipped")
 
@@ -81,6 +83,12 @@ def second_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:
 def customer_cancels(index: int) -> bool:
     """Return whether the customer cancels this order right after submitting it."""
     return index % CANCEL_EVERY == CANCEL_EVERY - 1
+
+
+def edit_action(index: int) -> str | None:
+    """Return how staff edit this order right after its submission: one of `EDITS`, or not at all."""
+    case, position = divmod(index, EDIT_EVERY)
+    return EDITS[case % len(EDITS)] if position == EDIT_EVERY - 1 else None
 
 
 def after_sales_action(index: int) -> str | None:

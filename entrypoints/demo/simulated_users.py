@@ -1,9 +1,12 @@
 """Simulate customers, shop staff and suppliers in the demo, using the same commands as real operators."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from datetime import timedelta
+from typing import Any
 
 from orderwright.application.commands.command import OrderCommand
+from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.stock import ReceiveStock
@@ -13,9 +16,18 @@ from orderwright.application.returns.lost_and_damaged_parcels import ResolveParc
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.demo.scenario import AFTER_SALES, Delivery, after_sales_action, hold_action
+from orderwright.entrypoints.demo.northwind import stock_receipts
+from orderwright.entrypoints.demo.scenario import (
+    AFTER_SALES,
+    EDITS,
+    Delivery,
+    after_sales_action,
+    edit_action,
+    hold_action,
+)
 
 REVIEW_DELAY = timedelta(seconds=2)
 
@@ -28,6 +40,7 @@ class SimulatedUsers:
         self._handler = runtime.handler()
         self._reviewed: set[tuple[str, str]] = set()
         self._handled: set[str] = set()
+        self._edits: dict[str, str] = {}
         self._deliveries = 2
         self.action_counts = {
             "released": 0,
@@ -50,6 +63,22 @@ class SimulatedUsers:
             self._cancel(
                 CancelOrder(decode_id(order_id), note="changed their mind"), "buyer", f"demo:cancel:{order_id}"
             )
+
+    def edit_orders(self, submitted: Sequence[Mapping[str, Any]]) -> None:
+        """Request the edits of the orders that were submitted since the last call."""
+        for index, order in enumerate(submitted):
+            if (action := edit_action(index)) and order["order_id"] not in self._edits:
+                self._edits[order["order_id"]] = action
+                with suppress(CommandRefused):  # the order may have been cancelled
+                    self._handler.execute(_edit_command(order, action), key="demo:edit", actor="clerk")
+
+    def applied_edits(self) -> dict[str, int]:
+        """Count the edits by kind, except those that came too late or whose payment failed."""
+        counts = dict.fromkeys(EDITS if self._edits else (), 0)
+        for order_id, action in self._edits.items():
+            edits = self._handler.load_order(order_id).view.order.edits
+            counts[action] += sum(edit.status == "applied" for edit in edits)
+        return counts
 
     def restock_backorders(self) -> None:
         """Deliver all backordered units."""
@@ -104,6 +133,16 @@ class SimulatedUsers:
             return
         if result.events:
             self.action_counts["cancelled" if result.applied else "cancelled too late"] += 1
+
+
+def _edit_command(order: Mapping[str, Any], action: str) -> EditOrder:
+    line = order["lines"][0]
+    sku = next(receipt.sku for receipt in stock_receipts() if receipt.sku != line["sku"])
+    if action == "edited to a higher total":
+        extra = NewLine(sku=sku, quantity=1, amount=1800)
+        return EditOrder(order["order_id"], add=[extra], payment=order["payment"]["token"], notify=True)
+    amount = line["amount"] // 2 if action == "edited to a lower total" else None
+    return EditOrder(order["order_id"], swap=[Swap(line=1, sku=sku, amount=amount)], notify=True)
 
 
 def _after_sales_commands(order_id: str, action: str) -> list[OrderCommand]:

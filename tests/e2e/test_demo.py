@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.entrypoints.demo.scenario import EDITS
 from tests.application.imports.exports import sample_rows, shopify_rows, write_rows
 from tests.e2e.program import Program
 
@@ -34,6 +35,7 @@ def test_all_orders_close_and_totals_match(finished_demo: tuple[Program, dict[st
     assert report["ours"] == report["theirs"]
     assert report["people"]["cancelled"]  # type: ignore[index]
     assert report["people"]["released"]  # type: ignore[index]
+    assert all(report["people"][name] for name in EDITS)  # type: ignore[index]
     assert report["faults"]
 
 
