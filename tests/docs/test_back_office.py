@@ -234,3 +234,21 @@ def test_csv_files_change_stock_and_cancel_orders(shop):
     [bulk_changes] = ORDERS.shell_blocks_under("Bulk changes from CSV")
     shop.run(bulk_changes * 2)
     assert (shop.client.get_stock("TEA").available, shop.order("A-1").outcome) == (107, "cancelled")
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_an_order_on_the_pick_list_is_edited(shop):
+    for sku in ("CUP-RED", "SAUCER"):
+        shop.pipeline.receive_stock(sku, 10)
+    shop.submit("WEB-2003")
+    shop.run(*ORDERS.shell_blocks_under("Edit an order"))
+    shop.run("parcels shipped WEB-2003")
+    order = shop.order("WEB-2003")
+    assert {line.sku: line.shipped for line in order.lines} == {"CUP-BLUE": 0, "TEA": 0, "CUP-RED": 3, "SAUCER": 2}
+    assert (order.total, order.captured, len(order.parcels)) == (4200, 4200, 1)
+    assert {kind for _, kind in shop.attention()} == {"parcel_check"}
+
+    shop.submit("WEB-2004")
+    shop.run(f"orders edit WEB-2004 {ORDERS.span('--swap 1x2')} --paid-by Cash")
+    order = shop.order("WEB-2004")
+    assert (order.lines[2].sku, order.lines[2].quantity, order.total) == ("CUP-RED", 2, 4000)
