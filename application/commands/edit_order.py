@@ -7,7 +7,7 @@ from typing import TypeVar
 from msgspec import structs
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
-from orderwright.application.commands.result import Effect, OrderChanged, TooLate
+from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, positive
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_text
@@ -106,7 +106,10 @@ class EditOrder(OrderCommand):
         changed = [*applied.stood_down, *(item.fulfillment_id for item in applied.reduced)]
         return Effect(
             units=with_skus(view, by_line(edit.units)),
-            added=tuple(structs.replace(line, sku=decode_id(line.sku)) for line in edit.lines),
+            added=tuple(
+                AddedLine(number=line.number, sku=decode_id(line.sku), quantity=line.quantity, amount=line.amount)
+                for line in edit.lines
+            ),
             total=applied.total,
             surcharge=_money(view, edit.due if edit.token else 0),
             settled=_money(view, edit.due if edit.paid_by else 0),

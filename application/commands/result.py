@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money, OrderLine, Units
+from orderwright.domain.values import Money, Units
 
 SUMMARY_LINES = 10
 
@@ -48,6 +48,16 @@ class StockChange:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AddedLine:
+    """A line that an edit appends. `amount` is the price of all its units after tax and discounts, in minor units."""
+
+    number: int
+    sku: str
+    quantity: int
+    amount: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Effect:
     """The money and goods that a command affects. Workers call the payment gateway after the command returns."""
 
@@ -86,7 +96,7 @@ class Effect:
     """The ID of the linked order that an exchange or a reshipment creates."""
     unbilled: bool = False
     """True if units shipped after their cancellation or twice, so the customer is not charged for them."""
-    added: tuple[OrderLine, ...] = ()
+    added: tuple[AddedLine, ...] = ()
     """The lines that an edit appends."""
     total: Money | None = None
     """The order's total after an edit."""

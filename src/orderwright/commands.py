@@ -14,6 +14,7 @@ from orderwright.application.commands.payments import (
     WithdrawRefund,
 )
 from orderwright.application.commands.result import (
+    AddedLine,
     CommandResult,
     Effect,
     KeyConflict,
@@ -51,6 +52,7 @@ from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.values import Address, Money, Units
 
 __all__ = [
+    "AddedLine",
     "Address",
     "AdjustStock",
     "ApproveReturn",

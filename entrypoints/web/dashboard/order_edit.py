@@ -129,8 +129,7 @@ def _explain(command: EditOrder, effect: Effect) -> Iterator[tuple[str, str]]:
         yield "Removed", _listed(effect.units)
     for line in effect.added:
         price = format_money(Money(amount=line.amount, currency=effect.total.currency))
-        share = ", including its share of the order's tax and discount" if line.share else ""
-        yield f"New line {line.number}", f"{line.quantity} {TIMES} {line.sku} for {price}{share}"
+        yield f"New line {line.number}", f"{line.quantity} {TIMES} {line.sku} for {price}, after tax and discounts"
     yield "Money", " ".join(_money(command, effect)) or "The order's payment covers the new total."
     yield "Stock", " ".join(_stock(effect))
     yield "Parcels", " ".join(_parcels(effect))
