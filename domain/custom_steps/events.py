@@ -7,7 +7,7 @@ from orderwright.domain.custom_steps.planned_step import PlannedStep, TimeoutAct
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.personal import Note
-from orderwright.domain.values import Units
+from orderwright.domain.values import Money, Units
 
 WithdrawalCause = Literal["cancelled", "changed", "retried"]
 
@@ -35,7 +35,7 @@ class CustomStepStarted(_StepEvent, frozen=True, kw_only=True, omit_defaults=Tru
     """A custom step started. `parcel` is 0 for a step of the whole order.
 
     `calls` is false if the step only waits. `address` (the number of address changes), `country` and `units` describe
-    the order that the step received.
+    the order that the step received. So does `total`, which is set only if the order had been edited.
     """
 
     key: str
@@ -44,6 +44,7 @@ class CustomStepStarted(_StepEvent, frozen=True, kw_only=True, omit_defaults=Tru
     country: str
     units: tuple[Units, ...] = ()
     deadline: datetime | None = None
+    total: Money | None = None
 
     def summary(self) -> str:
         deadline = f", due by {format_time(self.deadline)}" if self.deadline else ""

@@ -388,6 +388,7 @@ SHAPES |= {
         "country": "country",
         "units?": [UNITS],
         "deadline?": "timestamp",
+        "total?": MONEY,
     },
     "CustomStepReturned": {
         **_CUSTOM_STEP,

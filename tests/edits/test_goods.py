@@ -330,6 +330,16 @@ def test_a_when_function_adds_a_step_for_the_new_contents(open_shop):
     assert (shop.statuses(), pick_list(shop)) == (["waiting"], {})
 
 
+def test_an_undo_gets_the_order_that_its_run_got_before_the_edit(open_shop):
+    shop = open_shop(StepShop)
+    shop.add_step("erp", result=StepResult.done())
+    shop.submit()
+    for total in (TOTAL + 700, TOTAL + 1400):
+        received = shop.orders["run"]
+        edit(shop, **ADD_LID)
+        assert (shop.orders["undo"], shop.orders["run"].total) == (received, total)
+
+
 def test_goods_cannot_be_added_once_a_shipment_rules_out_repeating_a_step(open_shop):
     shop = open_shop(StepShop)
     shop.add_step("erp", result=StepResult.done())

@@ -6,6 +6,8 @@ A custom step has no status lookup. Its code must be idempotent by key, so every
 from collections.abc import Sequence
 from datetime import timedelta
 
+from msgspec.structs import replace
+
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain.custom_steps.events import (
@@ -65,6 +67,7 @@ def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
         country=require_placed(view).country,
         units=progress.units_of(view, task.parcel),
         deadline=None if step.timeout_s is None else context.now + timedelta(seconds=step.timeout_s),
+        total=require_placed(view).total if view.order.original else None,
         at=context.now,
     )
     request = _request(view, task, started, undo=False) if step.has_run else None
@@ -155,7 +158,7 @@ def _request(view: OrderView, task: Task, started: CustomStepStarted, *, undo: b
         results.pop(task.step.name, None)
     created = view.fulfillments[task.parcel].created if task.parcel else None
     subject = outside.StepSubject(
-        placed=placed,
+        placed=replace(placed, total=started.total or (view.order.original or placed).total),
         country=started.country,
         units=started.units,
         parcel=task.parcel,
