@@ -19,6 +19,8 @@ def parcels_ship_once(evidence: Evidence) -> Findings:
                 (event.subject, f"{event.type} at {event.position} {problem}")
                 for problem in _precondition_violations(event, model)
             )
+            if event.type == "FulfillmentPlanned" and model.is_incomplete() and not model.holds:
+                yield from _picks_that_must_wait(event, model, events)
             model.apply(event)
     yield from _compare_with_ledger(evidence)
     for order_id, events in evidence.orders.items():
@@ -63,6 +65,16 @@ def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
         has_surplus = any(parcel.surplus for parcel in model.parcels.values())
         if not (has_surplus or model.is_incomplete()):
             yield "without a hold, cancellation, address change, surplus or missing unit"
+
+
+def _picks_that_must_wait(plan: Event, model: OrderModel, events: list[Event]) -> Findings:
+    """Check that a `ship-complete` order withdraws its picks before it plans missing units, except in a split."""
+    if any(e.type == "UnitsSplitOff" and e.meta["command_id"] == plan.meta["command_id"] for e in events):
+        return
+    refused = {event.subject for event in events if event.type == "StandDownRefused"}
+    for parcel in model.parcels.values():
+        if parcel.state == "picking" and parcel.fulfillment_id not in refused:
+            yield parcel.fulfillment_id, f"is still picked at {plan.position}, although its order is missing units"
 
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:

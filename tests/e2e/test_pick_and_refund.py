@@ -46,6 +46,7 @@ def test_manual_picking_charges_only_for_shipped_units(program: Program, simulat
         await_that(lambda: order(program)["outcome"] == "partially_delivered")
         await_that(lambda: "sent anyway" in {entry["check"] for entry in program.call("doctor", "--json").json()})
         assert program.call("orders", "parcel", "A-1", "3", "returned").code == 0
+        assert program.call("returns", "create", "A-1", "--all", "--unbilled").code == 0
         await_that(lambda: "sent anyway" not in {entry["check"] for entry in program.call("doctor", "--json").json()})
     assert simulator.summary()["captured"] == {"EUR": 1166}
     assert program.call("reconcile", "--gateway-url", simulator.url).code == 0

@@ -6,7 +6,8 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.order import Order, ShippingPolicy
+from orderwright.domain.process.steps import departures
 from tests.checker.completion import every_order_ends_once
 from tests.checker.evidence import Evidence
 from tests.checker.mutable_evidence import MutableEvidence
@@ -120,6 +121,19 @@ def test_a_corruption_is_detected(stocked, history, corrupt, finding):
     run = MutableEvidence(stocked.evidence())
     corrupt(run)
     assert any(re.match(finding, text) for text in findings(stocked, run.evidence()))
+
+
+@pytest.mark.parametrize(
+    ("history", "owner", "name", "finding"),
+    [
+        (sent_after_cancellation, departures, "_deduct_unplanned", "K13 deducts 0"),
+        (completed_later, Order, "is_incomplete", "K41 is still picked"),
+    ],
+)
+def test_a_seeded_bug_is_detected(stocked, monkeypatch, history, owner, name, finding):
+    monkeypatch.setattr(owner, name, lambda *_: ())
+    history(stocked)
+    assert any(text.startswith(finding) for text in findings(stocked, stocked.evidence()))
 
 
 def test_schema_1_of_sent_anyway_deducts_no_stock(stocked):

@@ -248,7 +248,8 @@ def check_final_state(pipeline: Pipeline, order_id: str) -> None:
     for number, parcel in view.fulfillments.items():
         assert parcel.open is None
         if parcel.stood_down:
-            assert parcel.label_refund or not parcel.tracking, "an unused label was not refunded"
+            is_used = parcel.sent_report is not None and parcel.sent_report.tracking == parcel.tracking
+            assert parcel.label_refund or not parcel.tracking or is_used, "an unused label was not refunded"
         else:
             assert parcel.delivered or parcel.undelivered
             assert view.payment.is_paid(fulfillment_id(order_id, number))
