@@ -78,6 +78,7 @@ _PAYMENT = """
     declined     ParcelSettled          declined
     voided       ParcelSettled          voided
     unvoidable   ParcelSettled          unvoidable
+    authorized   AuthorizationStarted   authorizing
     voided       AuthorizationStarted   authorizing
     unvoidable   AuthorizationStarted   authorizing
     voiding      OperationNotDone       authorized
@@ -416,6 +417,26 @@ def _payment_rules(events: Sequence[Event]) -> Iterator[str]:
         hard = event.type == "AuthorizationDeclined" and event.data["kind"] == "hard"
         if hard and types[index + 1 :] and "Authorized" not in types[:index]:
             yield "the payment continued after a hard decline"
+    yield from _early_reauthorizations(events)
+
+
+def _early_reauthorizations(events: Sequence[Event]) -> Iterator[str]:
+    """Check that an authorization is replaced only after a void, or on request once it is fully captured."""
+    held, may_replace = 0, True
+    for event in events:
+        match event.type:
+            case "Authorized":
+                held, may_replace = event.data["amount"]["amount"], False
+            case "Captured":
+                held -= event.data["amount"]["amount"]
+            case "AuthorizationExpiring":
+                may_replace = True
+            case "Voided" | "VoidFailed" | "VoidedExternally":
+                held, may_replace = 0, True
+            case "AuthorizationStarted" if held or not may_replace:
+                yield f"AuthorizationStarted (version {event.version}) while authorized"
+            case _:
+                pass
 
 
 def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:

@@ -104,6 +104,7 @@ def stocked():
         (charged, without("AssignmentExtended", "o1"), "K8 .* after it was closed: .*Captured"),
         (charged, without("AssignmentExtended", "o1"), "K12 ShipmentAccepted .* not in the plan"),
         (charged, changed("OutcomeCorrected", "o1", outcome="undelivered"), "K12 .* expected delivered"),
+        (charged, without("Voided", "o1"), "K7 AuthorizationStarted .* while authorized"),
         (taken_back, changed("ReturnRequested", "o1", unbilled=False), "K42 returned"),
         (taken_back, changed("ReturnSettled", "o1", resolution="replace"), "K42 unbilled: .* compensates"),
         (taken_back, without("SentAnyway", "o1+1"), "K42 unbilled: .* too many"),
