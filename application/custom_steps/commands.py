@@ -21,18 +21,34 @@ from orderwright.domain.process.steps.custom_steps import record
 class _StepCommand(OrderCommand):
     name: str
     parcel: int | None = None
+    step_key: str | None = None
 
     def validate(self) -> dict[str, object]:
         if not is_valid_name(self.name):
             raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
         return {} if self.parcel is None else {"parcel": positive(self.parcel, "parcel")}
 
+    def _parcel(self, view: OrderView) -> int:
+        if self.step_key is None:
+            return signals.find_parcel(view, self.name, self.parcel)
+        parcel, number = signals.parse_key(view, self.name, self.step_key)
+        if self.parcel not in {None, parcel}:
+            raise CommandRefused("the step's key belongs to another parcel", field="parcel")
+        if number != view.process.custom_steps.run(self.name, parcel).number:
+            raise TooLate("the run with this key was withdrawn")
+        return parcel
+
     def _require_current(self, view: OrderView, parcel: int) -> None:
         if reason := signals.obsolete_reason(view, self.name, parcel):
             raise TooLate(reason)
 
-    def _is_subject_of(self, event: CustomStepSignaled | CustomStepWithdrawn) -> bool:
-        return event.name == self.name and self.parcel in {None, event.parcel}
+    def _is_subject_of(self, event: CustomStepSignaled | CustomStepWithdrawn, before: OrderView) -> bool:
+        if event.name != self.name or self.parcel not in {None, event.parcel}:
+            return False
+        try:
+            return self._parcel(before) == event.parcel
+        except CommandRefused:  # the key belongs to another run
+            return False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -55,7 +71,6 @@ class CompleteStep(_StepCommand):
 
     data: dict[str, Any] | None = None
     refused: str | None = None
-    step_key: str | None = None
 
     def validate(self) -> dict[str, object]:
         try:
@@ -96,18 +111,8 @@ class CompleteStep(_StepCommand):
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         event = earlier.find(CustomStepSignaled)[0]
         is_same_outcome = (event.outcome == "refused") == bool(self.refused)
-        is_same_run = self._is_subject_of(event) and self._parcel(earlier.before) == event.parcel
+        is_same_run = self._is_subject_of(event, earlier.before)
         return is_same_run and is_same_outcome and _has_text(event.note, self._text(), context)
-
-    def _parcel(self, view: OrderView) -> int:
-        if self.step_key is None:
-            return signals.find_parcel(view, self.name, self.parcel)
-        parcel, number = signals.parse_key(view, self.name, self.step_key)
-        if self.parcel not in {None, parcel}:
-            raise CommandRefused("the step's key belongs to another parcel", field="parcel")
-        if number != view.process.custom_steps.run(self.name, parcel).number:
-            raise TooLate("the run with this key was withdrawn")
-        return parcel
 
     def _text(self) -> str:
         return self.refused or encode_data(self.data)
@@ -122,6 +127,7 @@ class SkipStep(_StepCommand):
         name: The step's name.
         parcel: The parcel's number, for a step before `dispatch` of an order with several parcels.
         note: The reason (required), stored in the order's history.
+        step_key: The key of the run. It replaces `parcel`, and the command is `too_late` after a later run has begun.
     """
 
     operation = "skip_step"
@@ -133,7 +139,7 @@ class SkipStep(_StepCommand):
         return super().validate() | {"note": required_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        parcel = signals.find_parcel(view, self.name, self.parcel)
+        parcel = self._parcel(view)
         run = view.process.custom_steps.run(self.name, parcel)
         if run.status == "skipped":
             return ()
@@ -148,7 +154,7 @@ class SkipStep(_StepCommand):
         return record(view, event)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return self._is_subject_of(earlier.find(CustomStepSignaled)[0])
+        return self._is_subject_of(earlier.find(CustomStepSignaled)[0], earlier.before)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -159,18 +165,19 @@ class RetryStep(_StepCommand):
         order_id: The shop's order ID.
         name: The step's name.
         parcel: The parcel's number, for a step before `dispatch` of an order with several parcels.
+        step_key: The key of the run. It replaces `parcel`, and the command is `too_late` after a later run has begun.
     """
 
     operation = "retry_step"
     records = (CustomStepWithdrawn,)
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        parcel = signals.find_parcel(view, self.name, self.parcel)
+        parcel = self._parcel(view)
         self._require_current(view, parcel)
         return record(view, signals.retry(view, self.name, parcel, by=context.actor, at=context.now))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return self._is_subject_of(earlier.find(CustomStepWithdrawn)[0])
+        return self._is_subject_of(earlier.find(CustomStepWithdrawn)[0], earlier.before)
 
 
 def _has_text(stored: Note, text: str, context: CommandContext) -> bool:

@@ -47,17 +47,16 @@ def order_steps(view: OrderView, keys: Decryptor | None = None) -> tuple[OrderSt
     return tuple(_describe(view, task, keys) for task in progress.tasks(view))
 
 
-def unfinished_steps(store: EventReader, find_orders: OrdersWithSteps) -> Iterator[OrderStep]:
-    """Yield the steps of open orders that are not finished."""
-    for view in open_orders(store, find_orders):
+def unfinished_steps(store: EventReader, find_orders: OrdersWithSteps, after: str = "") -> Iterator[OrderStep]:
+    """Yield the steps of open orders that are not finished, starting after the encoded order ID `after`."""
+    for view in open_orders(store, find_orders, after):
         yield from (
             _describe(view, task, None) for task in progress.tasks(view) if not progress.is_finished(view, task)
         )
 
 
-def open_orders(store: EventReader, find_orders: OrdersWithSteps) -> Iterator[OrderView]:
+def open_orders(store: EventReader, find_orders: OrdersWithSteps, after: str = "") -> Iterator[OrderView]:
     """Yield the open orders that have custom steps, reading one page at a time."""
-    after = ""
     while order_ids := find_orders(after, PAGE_SIZE):
         yield from (view for view in read_views(store, order_ids) if not view.order.closed)
         after = order_ids[-1]

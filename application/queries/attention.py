@@ -14,6 +14,7 @@ from orderwright.application.breakers.operator_actions import BreakerControl, Br
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.job_queue_repair import recovery_commands
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
+from orderwright.application.queries.display_formatting import describe_service
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
@@ -84,7 +85,8 @@ class AttentionQuery:
         for breaker in self._tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
-            action = f"Check the {name} service; the breaker closes automatically when it recovers."
+            service = describe_service(name) if name.startswith("step:") else f"the {name} service"
+            action = f"Check {service}; the breaker closes automatically when it recovers."
             yield AttentionItem(
                 kind=Kind.BREAKER,
                 key=name,

@@ -19,6 +19,12 @@ SERVICES: Mapping[str, str] = {
 _UNITS = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 
+def describe_service(dependency: str) -> str:
+    """Return a noun phrase for the service behind a circuit breaker."""
+    kind, _, name = dependency.partition(":")
+    return f"the custom step {name}" if kind == "step" else SERVICES.get(dependency, dependency)
+
+
 def format_duration(seconds: float | None) -> str:
     """Format a duration in its two largest units, such as "2 h 5 min"."""
     total = int(seconds or 0)

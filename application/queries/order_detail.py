@@ -6,6 +6,7 @@ from itertools import takewhile
 from typing import Any
 
 from orderwright.application.breakers.operator_actions import BreakerControl
+from orderwright.application.custom_steps.queries import OrderStep, order_steps
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor, KeyStore
@@ -21,6 +22,7 @@ from orderwright.application.queries.order_status import (
     describe_status,
 )
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes
+from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepSignaled
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
@@ -60,6 +62,7 @@ class OrderDetail:
     stall: Stall | None
     status: BlockingReason
     is_historical: bool = False
+    steps: Sequence[OrderStep] = ()
 
     @property
     def attention(self) -> list[Item]:
@@ -82,7 +85,7 @@ class OrderDetail:
     @property
     def notes(self) -> list[OrderEvent]:
         """The events after placement that carry a note."""
-        return [event for event in self.events[1:] if event.data.get("note")]
+        return [event for event in self.events[1:] if event.data.get("note") and not _holds_step_data(event)]
 
 
 def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -> Sequence[RecordedEvent]:
@@ -137,6 +140,7 @@ class OrderDetailQuery:
             if as_of is None
             else _past(events[-1]),
             is_historical=as_of is not None,
+            steps=order_steps(view, keys if personal_data else None),
         )
 
     def _status(
@@ -158,6 +162,11 @@ class OrderDetailQuery:
             hold=describe_holds(view),
             wait=describe_custom_steps(view),
         )
+
+
+def _holds_step_data(entry: OrderEvent) -> bool:
+    event = entry.recorded.event
+    return isinstance(event, CustomStepReturned) or (isinstance(event, CustomStepSignaled) and event.outcome == "done")
 
 
 def _past(last: RecordedEvent) -> BlockingReason:

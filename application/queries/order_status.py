@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
-from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
+from orderwright.application.queries.display_formatting import STEPS, describe_service, format_duration, spaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
@@ -135,7 +135,7 @@ def _blocked_by_breaker(
         service = dependency_of(job) if job.due_at <= now else ""
         breaker = breakers.get(job.parked_on or service)
         if breaker is not None and breaker.state is not State.CLOSED:
-            service = SERVICES.get(breaker.dependency, breaker.dependency)
+            service = describe_service(breaker.dependency)
             message = (
                 f"Waiting to {_step(job)}: the circuit breaker for {service} is {spaced(breaker.state)} "
                 f"({_job_count(breaker.waiting)} waiting)."

@@ -118,10 +118,10 @@ class Queries:
     def key_store(self) -> "KeyStore":
         return self._storage.key_store()
 
-    def unfinished_steps(self) -> Iterator["OrderStep"]:
+    def unfinished_steps(self, after: str = "") -> Iterator["OrderStep"]:
         from orderwright.application.custom_steps.queries import unfinished_steps
 
-        return unfinished_steps(self._storage.store(), self._storage.diagnosis().orders_with_custom_steps)
+        return unfinished_steps(self._storage.store(), self._storage.diagnosis().orders_with_custom_steps, after)
 
     @property
     def label_documents(self) -> "LabelDocuments":

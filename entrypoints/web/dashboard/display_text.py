@@ -3,8 +3,15 @@
 import re
 from collections.abc import Mapping
 
-from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
+from orderwright.application.queries.display_formatting import (
+    SERVICES,
+    STEPS,
+    describe_service,
+    format_duration,
+    spaced,
+)
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.job_descriptions import describe_job
 from orderwright.domain.process.ordinals import Template, parse_email
 
 __all__ = [
@@ -18,8 +25,13 @@ __all__ = [
     "SERVICES",
     "STAGES",
     "STEPS",
+    "STEP_ACTIONS",
+    "STEP_POINTS",
+    "STEP_TONES",
     "TONES",
     "decode_id",
+    "describe_job",
+    "describe_service",
     "email_description",
     "format_duration",
     "sentence",
@@ -100,6 +112,27 @@ RETURN_ACTIONS: Mapping[str, Mapping[str, str]] = {
     "label": {"buy_return_label": "Buy label"},
 }
 """Button titles by route name, for each problem in the key of a needs-attention item, such as `return-1-received`."""
+STEP_POINTS: Mapping[str, str] = {
+    "authorize": "the payment authorization",
+    "allocate": "stock allocation",
+    "dispatch": "dispatch",
+    "close": "the order closes",
+}
+STEP_TONES: Mapping[str, str] = {
+    "done": "success",
+    "undoing": "warning",
+    **dict.fromkeys(("running", "waiting"), "info"),
+    **dict.fromkeys(("refused", "timed_out"), "danger"),
+}
+STEP_ACTIONS: Mapping[str, Mapping[str, str]] = {
+    "undoing": {"skip_step": "Skip undo"},
+    **{name: {"complete_step": "Complete", "skip_step": "Skip"} for name in ("planned", "running", "waiting")},
+    **{
+        name: {"retry_step": "Run again", "complete_step": "Complete", "skip_step": "Skip"}
+        for name in ("refused", "timed_out")
+    },
+}
+"""Button titles by route name, for each status of an unfinished custom step."""
 BREAKERS: Mapping[str, str] = {
     "closed": "closed: calls allowed",
     "open": "open: calls blocked",
@@ -129,6 +162,8 @@ _EVENTS = {
     "AssignmentExtended": "Units added to a parcel",
     "UnitsRestored": "Missing units back in stock",
     "DeliveryWithdrawn": "Delivery outcome withdrawn",
+    "CustomStepReturned": "Custom step call ended",
+    "CustomStepSignaled": "Custom step outcome reported",
     "RefundPromised": "Refund approved",
     "RefundBounced": "Refund failed",
 }

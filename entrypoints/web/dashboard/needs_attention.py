@@ -25,6 +25,7 @@ def index(context: RequestContext) -> Page:
         "kind": kind,
         "counts": query.counts(),
         "page": query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after")),
+        "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }
     return Page("attention.html", data)

@@ -58,6 +58,7 @@ def index(context: RequestContext) -> Page:
         "errors": errors,
         "revealed": revealed,
         "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
+        "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": queries.pipeline.behind_s(),
     }
     return Page("orders.html", data, 409 if errors else 200)

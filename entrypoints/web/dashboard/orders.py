@@ -34,6 +34,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.hold_descriptions import hold_label
 from orderwright.domain.process.jobs import Step
@@ -216,6 +217,7 @@ def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     yield from ((name, status(value)) for name in _STATUSES if (value := getattr(summary, name)))
     yield from ((name, getattr(summary, name)) for name in _COUNTS)
     yield "holds", ", ".join(map(hold_label, order.view.order.holds.values()))
+    yield from ((f"step {task.label}", status(task.run.status)) for task in tasks(order.view))
     yield "cancellation", summary.cancelling and "requested"
     yield "failed steps", ", ".join(spaced(step) for step, _, _ in order.view.process.failed)
     if isinstance(person, Mapping):

@@ -3,6 +3,7 @@
 from werkzeug.routing import BaseConverter, Map, Rule
 
 from orderwright.entrypoints.web.dashboard import (
+    custom_steps,
     dead_letters,
     needs_attention,
     order_list,
@@ -30,6 +31,7 @@ ROUTES = (
     *orders.ROUTES,
     *shipping.ROUTES,
     *returns.ROUTES,
+    *custom_steps.ROUTES,
     *dead_letters.ROUTES,
     *pipeline_overview.ROUTES,
     *stock.ROUTES,
