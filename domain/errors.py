@@ -119,6 +119,10 @@ class Poison(OrderwrightError):
     """A permanent failure. The job or message goes to the dead-letter queue for an operator to review."""
 
 
+class ConditionFailed(Poison):
+    """The `when` function of a custom step raised an exception, so the worker did not call the risk service."""
+
+
 class KeyExpired(Poison):
     """The outcome of a request cannot be determined, because the service may have deleted its idempotency key."""
 

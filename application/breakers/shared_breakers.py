@@ -48,6 +48,7 @@ from orderwright.application.concurrency.randomness import default_rng
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
+    ConditionFailed,
     InsufficientFunds,
     KeyExpired,
     OutcomeUnknown,
@@ -386,7 +387,7 @@ def _is_inconclusive(error: Exception | None) -> bool:
 
     Treating an unconfirmed email as an outage would reset the job's attempt count and send more copies of the email.
     """
-    return isinstance(error, (RateLimited, InsufficientFunds)) or (
+    return isinstance(error, (RateLimited, InsufficientFunds, ConditionFailed)) or (
         isinstance(error, OutcomeUnknown) and (error.remembered or error.may_duplicate)
     )
 

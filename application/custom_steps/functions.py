@@ -5,13 +5,13 @@ from collections.abc import Callable, Iterable
 from orderwright.application.custom_steps.definition import CustomStep
 from orderwright.application.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.user_code import describe_exception
-from orderwright.domain.errors import Poison, Transient
+from orderwright.domain.errors import ConditionFailed, Transient
 from orderwright.domain.outside import StepSubject
 from orderwright.domain.personal import Person
 
 
 def select_steps(steps: Iterable[CustomStep], subject: StepSubject, person: Person | None) -> list[CustomStep]:
-    """Return the steps that apply to the order. Raises `Poison` if a `when` function fails."""
+    """Return the steps that apply to the order. Raises `ConditionFailed` if a `when` function fails."""
 
     def applies(step: CustomStep) -> bool:
         if step.when is None:
@@ -20,7 +20,7 @@ def select_steps(steps: Iterable[CustomStep], subject: StepSubject, person: Pers
         try:
             return bool(step.when(order))
         except (Exception, SystemExit) as error:
-            raise Poison(f"`when` of the step {step.name} raised {describe_exception(error)}") from error
+            raise ConditionFailed(f"`when` of the step {step.name} raised {describe_exception(error)}") from error
 
     return list(filter(applies, steps))
 

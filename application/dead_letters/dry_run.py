@@ -17,7 +17,9 @@ from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, OrderwrightError
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside import CallCustomStep
 from orderwright.domain.process import OrderView, StepRetried, steps
+from orderwright.domain.process.job_descriptions import describe_job
 from orderwright.domain.process.jobs import Job, JobKey
 from orderwright.domain.process.steps import Context
 from orderwright.domain.values import Money
@@ -82,7 +84,9 @@ def _begin_step(
     return DryRunResult(
         letter=record.id,
         subject=str(job),
-        outlook=_describe_result(result, events),
+        outlook=f"would {describe_job(view, job)}"
+        if isinstance(result.request, CallCustomStep)
+        else _describe_result(result, events),
         would_run=True,
         request=_format_request(result.request) if result.request else "",
         key=getattr(result.request, "key", ""),

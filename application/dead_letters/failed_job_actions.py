@@ -8,14 +8,16 @@ from collections.abc import Sequence
 from typing import Any
 
 from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Plan, decision_meta
+from orderwright.application.dead_letters.resolution_instructions import custom_step_options
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.store import AppendRequest
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process import OrderView, Policy, StepDiscarded, StepRestored, StepRetried
+from orderwright.domain.process.job_descriptions import describe_job
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.streams import is_stock_stream
 
@@ -39,7 +41,10 @@ def plan_retry(
             rejection="the order no longer needs this step (it has advanced or is being cancelled); marked obsolete",
         )
     return Plan(
-        request=request, state=DeadLetterState.RETRIED, wakeups=_wake_ups(request, job), summary=f"{job} is due again"
+        request=request,
+        state=DeadLetterState.RETRIED,
+        wakeups=_wake_ups(request, job),
+        summary=f"{_name(order.view, job)} is due again",
     )
 
 
@@ -53,10 +58,13 @@ def plan_discard(
     request, _ = _append_request(
         record, context.orders[job.order_id], [_on_process(job, event)], "discard", policy, operator
     )
+    view = context.orders[job.order_id].view
+    options = custom_step_options(view, job)
+    remedy = f"restore the dead letter, or run {options}" if options else "cancel the order or restore the dead letter"
     return Plan(
         request=request,
         state=DeadLetterState.DISCARDED,
-        summary=f"{job} will not be retried; cancel the order or restore the dead letter",
+        summary=f"{_name(view, job)} will not be retried; {remedy}",
     )
 
 
@@ -131,6 +139,11 @@ def _append_request(  # noqa: PLR0913 - the parts of an append request
         revived=[revived] if revived and revived in after.desired_jobs else [],
     )
     return request, after
+
+
+def _name(view: OrderView, job: JobKey) -> str:
+    """Return the job's key, and say which custom step it calls."""
+    return f"{job} ({describe_job(view, job)})" if job.step in {Step.CUSTOM, Step.UNDO} else str(job)
 
 
 def _on_process(job: JobKey, event: StepRetried | StepDiscarded | StepRestored) -> Change:

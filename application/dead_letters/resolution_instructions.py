@@ -9,6 +9,8 @@ from orderwright.domain.dead_letter_events import DeadLetterEvent
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
+from orderwright.domain.process.custom_steps.progress import task_of
+from orderwright.domain.process.job_descriptions import describe_job
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
@@ -42,12 +44,27 @@ def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
     view = context.orders[record.run.order_id].view
     if view.order.placed is None:
         return _NO_ORDER.format(id=record.id)
-    if is_rejected_refund(view, record.run):
+    return _job_advice(record, record.run, view)
+
+
+def custom_step_options(view: OrderView, job: JobKey) -> str:
+    """Return the commands that end a failed job of a custom step without a retry. Empty for other jobs."""
+    if job.step not in {Step.CUSTOM, Step.UNDO} or (task := task_of(view, job.part, job.ordinal)) is None:
+        return ""
+    order, parcel = shell_quote_id(job.order_id), f" --parcel {task.parcel}" if task.parcel else ""
+    skip = f"orderwright steps skip {order} {task.step.name}{parcel} --reason <why>"
+    return skip if job.step is Step.UNDO else f"{skip}, or orderwright orders cancel {order}"
+
+
+def _job_advice(record: DeadLetterRecord, job: JobKey, view: OrderView) -> str:
+    if is_rejected_refund(view, job):
         return _REFUND.format(id=record.id)
-    manual = DEFINITIONS[record.run.step].manual
-    if manual and steps.can_resolve(view, record.run):
-        return _unknown_outcome_advice(record, record.run, view, manual)
-    return _JOB.format(id=record.id, order=shell_quote_id(record.run.order_id))
+    if options := custom_step_options(view, job):
+        return _CUSTOM_STEP.format(id=record.id, job=describe_job(view, job), options=options)
+    manual = DEFINITIONS[job.step].manual
+    if manual and steps.can_resolve(view, job):
+        return _unknown_outcome_advice(record, job, view, manual)
+    return _JOB.format(id=record.id, order=shell_quote_id(job.order_id))
 
 
 def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderView, manual: ManualResolution) -> str:
@@ -84,6 +101,9 @@ The rest of the order is not affected."""
 _JOB = """Fix the cause, then run: orderwright dlq retry {id} --reason <what changed>
 If it can never succeed: orderwright dlq discard {id} --reason <why>, \
 and cancel the order: orderwright orders cancel {order}"""
+_CUSTOM_STEP = """The worker failed to {job}.
+Fix the cause, then repeat the call with the same key: orderwright dlq retry {id} --reason <what changed>
+If it can never succeed: {options}"""
 _NO_ORDER = "There is no such order, so nothing can be retried: orderwright dlq discard {id} --reason <why>"
 _ERASED = "The message was erased with a customer's personal data: orderwright dlq discard {id} --reason <why>"
 _TRUNCATED = (

@@ -10,7 +10,7 @@ from typing import Protocol
 from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
-from orderwright.domain.outside import Answer, PaymentDeclined, Refused
+from orderwright.domain.outside import Answer, CustomStepResult, PaymentDeclined, Refused
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import Job, JobKey, Step
 
@@ -67,6 +67,8 @@ NO_TELEMETRY = Telemetry()
 
 def call_outcome(response: Answer | Exception) -> str:
     """Classify a call's result as one of `CALL_OUTCOMES`."""
+    if isinstance(response, CustomStepResult) and response.outcome == "refused":
+        return "declined"
     if not isinstance(response, Exception):
         return "declined" if isinstance(response, (Refused, PaymentDeclined)) else "ok"
     if isinstance(response, RateLimited):

@@ -13,7 +13,7 @@ from orderwright.application.custom_steps.functions import call_function, select
 from orderwright.application.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.domain.custom_steps.planned_step import PlannedStep
-from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.errors import Misconfigured, Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CallCustomStep, CustomStepResult, StepSubject
 from orderwright.domain.personal import Person, Sealed, require_decrypted
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers
@@ -87,8 +87,9 @@ class CustomStepCaller:
         header = f"{request.key}:undo" if request.undo else request.key
         try:
             return self._pools[step.name, url].post(path, key=header, body=body)
-        except OutcomeUnknown as error:  # a step has no status lookup, and its call is safe to repeat
-            raise Transient(f"the step {step.name}: {error.reason}") from error
+        except Transient as error:  # a step has no status lookup, so an unknown outcome is an ordinary failure
+            kind = Unavailable if isinstance(error, Unavailable) else Transient
+            raise kind(f"`{action}` of the step {step.name}: {error.reason}") from error
 
 
 def _http_result(label: str, response: HttpResponse, *, undo: bool) -> StepResult:

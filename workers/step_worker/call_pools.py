@@ -124,6 +124,11 @@ class CallPool(ABC):
             self.lost += 1
         self._add_caller()
 
+    def forget_abandoned(self) -> None:
+        """Stop counting an abandoned caller whose call has returned after all."""
+        with self._lock:
+            self.lost -= 1
+
     def _add_caller(self) -> bool:
         """Start a caller if the pool is below its size, or if calls are queued and it has no callers."""
         with self._lock:

@@ -45,6 +45,8 @@ TIMEOUT_CHECK_INTERVAL_S = 0.5
 INLINE_BUDGET_S = 0.5
 SATURATED_WAIT_S = 1.0
 JOBS_PER_SLOT = 16  # jobs that a worker claims for a service that rejects calls
+UNTIMED_STEPS = frozenset({Step.RECOVER, Step.CUSTOM, Step.UNDO})
+"""These steps may make many requests in one call, so a long call does not show that the service is slow."""
 
 
 class ExternalServices(Protocol):
@@ -238,6 +240,8 @@ class CallDispatcher:
                 pool.wait_s = self._clock() - queued.at
                 self._execute(queued, caller)
                 pool.busy.discard(caller)
+            if caller.is_abandoned:
+                pool.forget_abandoned()
         except BaseException as error:  # noqa: BLE001 - otherwise the pool would silently lose a caller
             self._fail(error)
 
@@ -308,8 +312,7 @@ class CallDispatcher:
             control.record(job.key.step, response, elapsed_s, self.local_delay_s)
         if not (control and control.handles(response)) or dependency in self._breakers.unhealthy():
             error = response if isinstance(response, Exception) else None
-            # A recovery check makes many requests, so its duration does not show that the service is slow.
-            self._breakers.report(dependency, job, error, 0.0 if job.key.step is Step.RECOVER else elapsed_s)
+            self._breakers.report(dependency, job, error, 0.0 if job.key.step in UNTIMED_STEPS else elapsed_s)
         self._telemetry.record_call(job, response, elapsed_s)
         self._deliver(job, response)
 
@@ -320,6 +323,7 @@ class CallDispatcher:
             return  # the call finished in the meantime
         pool.abandon(caller)
         log.error("abandoned a hung call", run=str(call.run.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
-        self._report(pool.dependency, call.run, OutcomeUnknown(f"no response within {elapsed_s:.0f} s"), elapsed_s)
+        error = OutcomeUnknown(f"no response from {pool.dependency} within {elapsed_s:.0f} s")
+        self._report(pool.dependency, call.run, error, elapsed_s)
         if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size, pool.size):
             raise HungCalls(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")

@@ -158,7 +158,7 @@ def operator(context: RequestContext) -> Operator:
 
 def _retry_preview(record: DeadLetterRecord, dry_run: DryRunResult) -> str:
     """Describe what a retry would do, without internal request names."""
-    if record.run is None or not dry_run.would_run:
+    if record.run is None or not dry_run.would_run or record.run.step in {Step.CUSTOM, Step.UNDO}:
         return dry_run.outlook
     step = STEPS[record.run.step]
     if not dry_run.request:
