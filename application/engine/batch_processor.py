@@ -38,6 +38,7 @@ from orderwright.application.ports.store import (
 )
 from orderwright.domain.outside import LostCalls
 from orderwright.domain.process import OrderView, Policy, steps
+from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.restore import Restore
 from orderwright.domain.process.steps import Context, StockBook
@@ -161,8 +162,8 @@ class BatchProcessor:
     def _required_stock(self, order_id: str, inputs: Inputs, options: RunnerOptions) -> set[str]:
         """Return the stock streams to lock for this order.
 
-        For an authorization response, include the stock to allocate only if it is cached. That saves an append without
-        delaying the response.
+        For the last response before allocation, include the stock to allocate only if it is cached. That saves an
+        append without delaying the response.
         """
         view = self.orders[order_id].view
         needed: set[str] = set()
@@ -173,7 +174,7 @@ class BatchProcessor:
                 needed |= stock_to_record(view, response, self.warehouses)
             elif not isinstance(response, Exception):
                 needed |= steps.stock_to_conclude(view, job.key)
-                if job.key.step is Step.AUTHORIZE and options.carry and Step.ALLOCATE in options.steps:
+                if _precedes_allocation(view, job.key) and options.carry and Step.ALLOCATE in options.steps:
                     planned = steps.stock_to_begin(view, job.key._replace(step=Step.ALLOCATE), self.warehouses)
                     needed |= planned if all(stream in self.stock for stream in planned) else set()
         return needed
@@ -256,6 +257,13 @@ class BatchProcessor:
         requests = [result.append_request for result, is_idle in zip(results, idle, strict=True) if not is_idle]
         append_results = iter(store.append(requests, holder=owner) if requests else ())
         return [AppendResult(outcome="appended") if is_idle else next(append_results) for is_idle in idle]
+
+
+def _precedes_allocation(view: OrderView, job: JobKey) -> bool:
+    """Return whether stock allocation normally follows the job's response."""
+    if job.step is Step.CUSTOM:
+        return not job.part and not view.order.plans and view.payment.authorized is not None
+    return job.step is Step.AUTHORIZE and not blocks(view, "allocate")
 
 
 def _traceparent_of(events: Iterable[RecordedEvent]) -> str:

@@ -87,8 +87,9 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
 def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozenset[DesiredJob]:
     """Add the jobs of the custom steps. The order closes only after all of them, including their undos."""
     close = _job(view, Step.CLOSE)
-    custom = frozenset(custom_step_jobs(view, can_close=close in jobs))
-    return jobs - {close} | custom if custom or blocks(view, "close") else jobs
+    can_close = close in jobs
+    custom = frozenset(custom_step_jobs(view, can_close=can_close))
+    return jobs - {close} | custom if custom or (can_close and blocks(view, "close")) else jobs
 
 
 def _stays_queued_during_recovery(view: OrderView, key: JobKey) -> bool:

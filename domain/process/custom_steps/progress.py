@@ -104,7 +104,7 @@ def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
         return view.fulfillments[parcel].units
     lines = view.order.placed.lines if view.order.placed else ()
     ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
-    return subtract_units(ordered, view.order.cancelled)
+    return subtract_units(ordered, view.order.cancelled) if view.order.cancelled else tuple(ordered)
 
 
 def _has_left(view: OrderView, parcel: int) -> bool:
@@ -126,7 +126,7 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
     if not started.calls:
         return False
     units = units_of(view, task.parcel)
-    return bool(subtract_units(units, started.units) if task.run.status == "done" else units != started.units)
+    return units != started.units and (task.run.status != "done" or bool(subtract_units(units, started.units)))
 
 
 def _has_shipped_goods(view: OrderView) -> bool:
