@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
+from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import Job
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory.breakers import MemoryBreakers
 from tests.simulation.database import Connection, Killed
@@ -57,7 +57,7 @@ class SimulatedCallPool:
     ) -> Answer:
         """Make an admitted call. The worker can die or lose its lease between the status lookup and the request."""
         worker = self._worker
-        worker.world.breaker_checker.called(DEPENDENCY[self._step], worker.name)
+        worker.world.breaker_checker.called(self._dependency, worker.name)
         lease = self._lease()
 
         def check_lease() -> None:
@@ -95,7 +95,7 @@ class SimulatedCallPool:
 
     def _make(self, call: Call) -> None:
         """Run the call in its own iteration of the pool."""
-        self._step = call.run.key.step
+        self._dependency = dependency_of(call.run)
         self._threads.poll()
         self._threads.submit(call)
 

@@ -85,6 +85,9 @@ class ExternalServices:
             carrier=self._unreliable("carrier", self._services.carrier),
             mail=self._unreliable("mail", self._services.mail),
             warehouse=self._unreliable("warehouse", self._services.warehouse),
+            own_warehouses={
+                name: self._unreliable(f"warehouse:{name}", self._services.warehouse) for name in ("south", "supplier")
+            },
         )
 
     def after(self, delay_s: float, owner: str, description: str, action: Callable[[], None]) -> None:

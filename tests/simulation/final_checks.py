@@ -117,6 +117,11 @@ def _check_stock(oracle: Oracle) -> Iterator[Finding]:
             if oracle.orders[order_id].closed:
                 yield stream, f"{order_id} is closed and still queued"
     shipped = sum(stock.shipped for stock in oracle.stocks.values())
-    left = sum(parcel.to_deduct for order in oracle.orders.values() for parcel in order.parcels.values())
+    left = sum(
+        parcel.to_deduct
+        for order in oracle.orders.values()
+        for parcel in order.parcels.values()
+        if not parcel.untracked
+    )
     if shipped != left:
         yield "stock", f"{shipped} units were shipped from stock, {left} are with the carrier"

@@ -16,6 +16,7 @@ SIMPLIFICATIONS: tuple[Mapping[str, Any], ...] = (
     {"one_capture": ""},
     {"prepaid_share": 0.0},
     {"sender": "carrier"},
+    {"own_services": False},
 )
 
 
@@ -70,7 +71,7 @@ def describe(scenario: Scenario) -> str:
         f"orders {scenario.orders}, {scenario.workers} workers, stock {scenario.stock}, "
         f"poison {scenario.poison}, persistent errors {scenario.persistent_error_share}, "
         f"declines {scenario.declines}, pending {scenario.pending_share}, "
-        f"refunds {scenario.refund_share}, sent by {scenario.sender}"
+        f"refunds {scenario.refund_share}, sent by {scenario.sender}, own services {scenario.own_services}"
         f", prepaid {scenario.prepaid_share}, one capture: {scenario.one_capture or 'no'}\n"
         f"  random: {rates}\n  planned:\n{plan or '    nothing'}"
     )

@@ -157,6 +157,7 @@ def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
         key_window_s=mutation.key_window_s,
         passive_staff=False,
         sender=mutation.sender,
+        own_services=False,
         one_capture="",
         prepaid_share=0.0,
         pending_share=0.0,

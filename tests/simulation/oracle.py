@@ -136,6 +136,7 @@ class Oracle:
             parcel = self.orders[name.partition("+")[0]].parcels.get(name)
             if (
                 parcel is None
+                or parcel.untracked
                 or parcel.state not in ("created", "labeled", "picking")
                 or parcel.units.get(sku) != quantity
             ):

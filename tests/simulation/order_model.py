@@ -45,6 +45,9 @@ class Parcel:
     removed: Counter[str] = field(default_factory=Counter)
     surplus: Counter[str] = field(default_factory=Counter)
     to_deduct: int = 0
+    own_service: bool = False
+    buys_label: bool = False
+    untracked: bool = False
 
     def is_shipped(self) -> bool:
         """Return whether a handover to the carrier has been recorded."""
@@ -70,6 +73,7 @@ class Order:
     `accepted`: parcels whose units left unplanned and were accepted as a shipment.
     `was_reduced`: a parcel has lost units that the order must still ship.
     `refunds`: refunds by number.
+    `refused_by`: the warehouses that the order must avoid.
     `refund_references`: the gateway's references for completed refunds.
     """
 
@@ -103,6 +107,7 @@ class Order:
     failed: dict[RunId, str] = field(default_factory=dict)
     succeeded: set[RunId] = field(default_factory=set)
     keys: set[str] = field(default_factory=set)
+    refused_by: set[str] = field(default_factory=set)
 
     def is_blocked(self) -> bool:
         return any(run_id[0] not in ("notify", "refund") for run_id in self.failed)
@@ -155,6 +160,9 @@ def _planned(order: Order, _: str, event: Any) -> None:
     require(order.was_authorized, "planned without an authorization")
     order.clear_failures("allocate")
     order.assigned |= {item.fulfillment_id for item in event.assignments}
+    active = {parcel.warehouse for parcel in order.parcels.values() if parcel.state != "cancelled"}  # can be split
+    new = {item.warehouse for item in event.assignments} - active
+    require(not new & order.refused_by, "planned at a warehouse that refused the order")
     _set_backorders(order, event.backorders)
 
 
@@ -166,6 +174,8 @@ def _set_backorders(order: Order, backorders: Any) -> None:
 
 def _assignment_reduced(order: Order, _: str, event: Any) -> None:
     """Remove the parcel from the plan if no units are left in it."""
+    if event.excludes == "warehouse":
+        order.refused_by.add(order.parcels[event.fulfillment_id].warehouse)
     order.was_reduced = True
     if order.parcels[event.fulfillment_id].state == "cancelled":
         order.assigned.discard(event.fulfillment_id)
@@ -221,6 +231,8 @@ def _released_hold(order: Order, _: str, event: Any) -> None:
     require(name in order.holds, f"{name} released without a hold")
     require(not name.islower() or event.by in {name, "timer"}, f"{event.by} released the hold of {name}")
     order.holds.discard(name)
+    if event.reason == "NO_WAREHOUSE":
+        order.refused_by.clear()
 
 
 # --- the payment ---
@@ -369,7 +381,8 @@ def _refund_ended(expected: set[str], state: str) -> Callable[[Order, str, Any],
 def _created(order: Order, name: str, event: Any) -> None:
     require(name not in order.parcels, "created twice")
     require(name in order.assigned, "created without a plan")
-    parcel = order.parcels[name] = Parcel(warehouse=event.warehouse, state="created")
+    parcel = order.parcels[name] = Parcel(warehouse=event.warehouse, state="labeled" if event.buys_label else "created")
+    parcel.own_service, parcel.buys_label, parcel.untracked = event.own_service, event.buys_label, event.untracked
     for units in event.units:
         parcel.units[units.sku] = parcel.units.get(units.sku, 0) + units.quantity
 
@@ -525,7 +538,7 @@ def _parcel_cancelled(order: Order, name: str, _: Any) -> None:
         f"cancelled while {parcel.state} {parcel.pending_key}",
     )
     order.clear_failures("label", "hand_over", "pick", "ship", "stand_down", part=_number(name))
-    parcel.label_refund_due = parcel.state != "created"
+    parcel.label_refund_due = parcel.state != "created" and not parcel.buys_label
     parcel.removed += Counter(parcel.units)
     parcel.state = "cancelled"
 

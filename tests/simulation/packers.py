@@ -44,7 +44,10 @@ class Packers:
             return []
         orders = self._world.oracle.orders
         return [
-            (order_id, name, parcel) for order_id, order in orders.items() for name, parcel in order.parcels.items()
+            (order_id, name, parcel)
+            for order_id, order in orders.items()
+            for name, parcel in order.parcels.items()
+            if not parcel.own_service
         ]
 
     def _send(self, order_id: str, name: str, parcel: "Parcel") -> None:

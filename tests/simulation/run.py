@@ -79,7 +79,7 @@ class Run:
         world, scenario = self._world, self._world.scenario
         for process in (*world.workers, *world.relays):
             process.start()
-        for warehouse in world.warehouses:
+        for warehouse in world.warehouses[:2]:  # a supplier has no stock
             for sku in SKUS:
                 world.users.deliver(warehouse.id, sku, scenario.stock)
         for number in scenario.orders:

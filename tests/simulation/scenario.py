@@ -87,6 +87,7 @@ class Scenario:
     `prepaid_share`: the share of orders charged at checkout. A manual resolution cannot record such a charge.
     `pending_share`: the share of operations that complete asynchronously.
     `refund_share`: the share of customers who request a refund after their order closes.
+    `own_services`: only the first warehouse uses `sender`. The second has its own service, and a third is a supplier.
     """
 
     seed: int
@@ -107,6 +108,7 @@ class Scenario:
     prepaid_share: float
     pending_share: float
     refund_share: float
+    own_services: bool
 
     def kinds(self) -> list[str]:
         """Return the enabled fault kinds."""
@@ -137,6 +139,7 @@ def scenario_for(seed: int) -> Scenario:
         prepaid_share=rng.choice([0.0, 0.0, 0.4]) if window_s > SHORT_WINDOW_S else 0.0,
         pending_share=rng.choice([0.0, 0.0, 0.1, 0.4]),
         refund_share=rng.choice([0.0, 0.3, 1.0]),
+        own_services=rng.random() < 0.3,
     )
 
 

@@ -43,7 +43,8 @@ def _outage(name: str) -> Callable[["World", ScheduledFault], None]:
 
 
 def _service_outage(world: "World", fault: ScheduledFault) -> None:
-    service = SERVICES[int(fault.target * len(SERVICES))]
+    services = (*SERVICES, *(f"warehouse:{name}" for name in world.policy.warehouse_setups))
+    service = services[int(fault.target * len(services))]
     world.services.unavailable.add(service)
     world.scheduler.after(
         fault.duration_s, "plan", f"{service} is back", lambda: world.services.unavailable.discard(service)

@@ -116,9 +116,9 @@ class Outcomes:
         services, tracking = self._services, body.tracking
         if short:
             del self._active_picks[reference]
-        elif self._records.labels[tracking].refunded:
+        elif not body.buy_label and self._records.labels[tracking].refunded:
             services.report(body.fulfillment_id, "leaves with a refunded label")
-        elif services.is_sampled(OWN_LABEL_SHARE, "own label", reference):
+        elif body.buy_label or services.is_sampled(OWN_LABEL_SHARE, "own label", reference):
             tracking = self._own_tracking[reference] = services.own_label(body.fulfillment_id)
         context = services.context(reference)
         context.ledger.sql(

@@ -10,7 +10,7 @@ from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
 from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import JobRow, Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
@@ -34,6 +34,13 @@ from tests.simulation.users import Users
 T = TypeVar("T")
 
 WAREHOUSES = (Warehouse(id="north", countries=("NO",)), Warehouse(id="south", countries=("IT",)))
+SUPPLIER = Warehouse(id="supplier")
+OWN_SERVICES = {
+    "south": WarehouseSetup(sender="service", own_service=True),
+    "supplier": WarehouseSetup(
+        sender="service", own_service=True, buys_label=True, untracked=True, skus=frozenset({"cup", "tea"})
+    ),
+}
 
 
 class World:
@@ -48,11 +55,12 @@ class World:
             backorder_wait=timedelta(days=2),
             consolidation_window=timedelta(seconds=30 if scenario.seed % 3 == 0 else 0),
             sender=scenario.sender,
+            warehouse_setups=OWN_SERVICES if scenario.own_services else {},
             one_capture=scenario.one_capture == "in the settings",
             cancel_unpaid=scenario.seed % 2 == 0,
         )
         self.retry = RetryPolicy()
-        self.warehouses = WAREHOUSES
+        self.warehouses = (*WAREHOUSES, SUPPLIER) if scenario.own_services else WAREHOUSES
         self.failpoint_kills: Counter[str] = Counter()
         self.calls_made = 0
         self._current: list[Process] = []

@@ -1,10 +1,11 @@
-"""A warehouse service that is down or hangs delays no other warehouse. These tests use PostgreSQL."""
+"""A warehouse service that is down or hangs delays no other warehouse."""
 
 import threading
 from dataclasses import replace
 
 import pytest
 from msgspec import structs
+from prometheus_client import CollectorRegistry
 
 from orderwright.application.breakers.model import Limits, State
 from orderwright.application.breakers.operator_actions import BreakerControl
@@ -13,6 +14,7 @@ from orderwright.domain.process import Policy
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.monitoring.worker_metrics import PrometheusWorkerMetrics
 from orderwright.infrastructure.postgres import restores
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from tests.domain.examples import an_order
@@ -63,6 +65,8 @@ def test_an_open_breaker_leaves_only_its_own_picks_in_the_queue(shop, dependency
 
     assert [(job.key.step, job.attempts) for job in shop.store.runs(blocked)] == [(Step.PICK, 0)]
     assert [(view.dependency, view.waiting) for view in control.view() if view.forced] == [(dependency, 1)]
+    [picks] = [stats for stats in shop.store.by_step() if stats.step is Step.PICK]
+    assert list(picks.waits_by_service("warehouse")) == [dependency]
     control.force(dependency, State.CLOSED, duration=None, who="test", why="done")
     drive(shop, lambda: is_picking(shop, blocked), wake_ready_jobs=True)
     with shop.store._database.connection() as connection:
@@ -95,3 +99,16 @@ def test_a_hanging_service_takes_neither_all_threads_nor_all_job_slots(shop):
         assert not any(is_picking(shop, name) for name in slow)
     finally:
         answer.set()
+
+
+def test_a_named_service_has_its_own_metrics():
+    registry, limits = CollectorRegistry(), {"warehouse": 16}
+    metrics = PrometheusWorkerMetrics(registry)
+    metrics.export_limits(lambda: limits)
+    limits["warehouse:DE"] = 4
+    metrics.record_call("warehouse:DE", Step.PICK, "ok", 0.1)
+    metrics.record_commit([], 0.1)
+
+    calls = {"service": "warehouse:DE", "step": "pick", "outcome": "ok"}
+    assert registry.get_sample_value("orderwright_calls_total", calls) == 1
+    assert registry.get_sample_value("orderwright_concurrency_limit", {"service": "warehouse:DE"}) == 4

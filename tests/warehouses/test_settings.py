@@ -5,9 +5,13 @@ from contextlib import ExitStack
 
 import pytest
 
+from orderwright.application.api.context import Context
+from orderwright.application.api.stock import get_stock
 from orderwright.application.settings.startup_settings import load, misspelled_variables
 from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.external_services import Webhooks
+from orderwright.entrypoints.bootstrap.web import api_backend
 from orderwright.infrastructure.gateways.adapter_selection import auth_headers
 from tests.warehouses.shop import LOGISTICS, SUPPLIER
 
@@ -49,3 +53,11 @@ def test_each_service_gets_only_its_own_token(source, tmp_path):
     assert Webhooks(settings, None, ExitStack()).service_secrets()() == ["global-token", "own-token"]
     assert "own-token" not in settings.model_dump_json() + repr(settings)
     assert misspelled_variables(environment) == {}
+
+
+def test_the_stock_query_names_the_suppliers_of_a_sku(database):
+    settings, _ = load({"database_url": database, "warehouses": [LOGISTICS, SUPPLIER]}, environment={})
+    with Runtime(settings) as runtime:
+        context = Context(backend=api_backend(runtime), actor="test", scopes=frozenset())
+        found = [get_stock(context, sku=sku) for sku in ("cup", "CUP")]
+    assert [(stock.available, stock.untracked_warehouses) for stock in found] == [(0, ("supplier",)), (0, ())]
