@@ -5,6 +5,7 @@ best of two interleaved rounds and generous limits. The `--spoil` option verifie
 insert into the preloaded database scan thousands of events.
 
 The ratios compare a large store with an empty one, a backorder with a new order, and an order with a single commit.
+Those of custom steps come from one round of `benchmarks.custom_steps`.
 """
 
 import argparse
@@ -16,6 +17,7 @@ from dataclasses import dataclass
 import psycopg
 
 from benchmarks.backorders import measure_backorders
+from benchmarks.custom_steps import measure_steps
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.machine import describe
 from benchmarks.machine_baselines import commits
@@ -52,6 +54,8 @@ def measure_ratios(*, spoil: bool) -> list[Ratio]:
             preloaded.append(process_orders(store, case, NEXT_ORDER_NUMBER + number * ORDERS))
     cost, commit_us, backorders = _cost(empty), commits(COMMITS_S)[1], measure_backorders(case)
     slowdown = max(result.flow_per_s for result in empty) / max(result.flow_per_s for result in preloaded)
+    with fresh_database() as dsn:
+        instant, outage = measure_steps(dsn, orders=ORDERS, rounds=1)
     return [
         Ratio(
             name=f"CPU time per order, {PRELOADED_EVENTS:,} preloaded events / none",
@@ -65,6 +69,8 @@ def measure_ratios(*, spoil: bool) -> list[Ratio]:
             bound=1.5,
         ),
         Ratio(name="CPU time per order / per single-row commit", value=cost / commit_us, bound=25),
+        Ratio(name="CPU time per order, instant custom step / none", value=instant.cpu_time, bound=1.5),
+        Ratio(name="elapsed time of other orders, custom step down / up", value=1 / outage.throughput, bound=2.5),
     ]
 
 

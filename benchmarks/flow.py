@@ -47,8 +47,9 @@ ADDRESS = Address(name="Ada Example", street="Main Street 1", city="Berlin", cou
 TIMEOUT_S = 900.0
 POSTPONE_RUNS = "UPDATE step_runs SET due_at = 'infinity', wake_at = 'infinity'"
 RELEASE_RUNS = "UPDATE step_runs SET due_at = clock_timestamp(), wake_at = clock_timestamp()"
+HAS_JOBS = "SELECT EXISTS (SELECT FROM step_runs WHERE right(order_id, 1) <> %(ignored)s)"
 EVENT_STATS = """
-    SELECT count(*), count(*) FILTER (WHERE type = 'OrderClosed'),
+    SELECT count(*), count(*) FILTER (WHERE type = 'OrderClosed' AND right(stream, 1) <> %(ignored)s),
         extract(epoch FROM min(recorded_at) FILTER (WHERE type = 'FulfillmentPlanned') - %(began)s)::float
     FROM events WHERE position > %(position)s"""
 
@@ -58,7 +59,8 @@ class Case:
     """The parameters of one benchmark run.
 
     `latency_ms` is the HTTP simulator's latency, or None for in-process gateways. `threads` is the number of concurrent
-    calls, or 0 for inline calls. `encrypted` controls the encryption of personal data.
+    calls, or 0 for inline calls. `encrypted` controls the encryption of personal data. `step` names a custom step in
+    `benchmarks.worker`. The run does not wait for the orders whose IDs end in the digit `ignored`.
     """
 
     name: str
@@ -69,6 +71,8 @@ class Case:
     batch: int = 200
     broker_url: str = "pgmq://"
     encrypted: bool = True
+    step: str = ""
+    ignored: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -119,14 +123,16 @@ def process_orders(dsn: str, case: Case, first: int = 0) -> Figures:
         started = time.monotonic()
         monitor.execute(RELEASE_RUNS)
         runtime.messaging.wake_ups().send(("risk", _order_id(number)) for number in numbers)
-        _wait_until_done(monitor)
+        _wait_until_done(monitor, case.ignored)
         flow_s, used = time.monotonic() - started, meter.used()
         worker_mb = max(map(peak_mb, pids))
-        events, closed, planned_s = _row(monitor, EVENT_STATS, {"position": position, "began": began})
-    assert closed == case.orders, f"{closed} of {case.orders} orders are closed, but the job queue is empty"
+        values = {"position": position, "began": began, "ignored": case.ignored}
+        events, closed, planned_s = _row(monitor, EVENT_STATS, values)
+    expected = sum(not (case.ignored and _order_id(number).endswith(case.ignored)) for number in numbers)
+    assert closed == expected, f"{closed} of {expected} orders are closed, but the job queue is empty"
     return Figures(
         intake_per_s=case.orders / intake_s,
-        flow_per_s=case.orders / flow_s,
+        flow_per_s=closed / flow_s,
         worker_us=used["workers"] / case.orders * 1e6,
         postgres_us=used["postgres"] / case.orders * 1e6,
         events_per_order=1 + events / case.orders,
@@ -203,7 +209,7 @@ def _place(number: int, store: PostgresStore, *, encrypted: bool = True) -> Appe
 
 @contextmanager
 def _worker(dsn: str, gateway: str, case: Case) -> Iterator[subprocess.Popen[str]]:
-    options = ["--gateway", gateway, "--threads", str(case.threads), "--batch", str(case.batch)]
+    options = ["--gateway", gateway, "--threads", str(case.threads), "--batch", str(case.batch), "--step", case.step]
     process = subprocess.Popen(
         [sys.executable, "-m", "benchmarks.worker", *options],
         env={**os.environ, "DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": case.broker_url},
@@ -255,10 +261,10 @@ def _simulator(latency_ms: int) -> Iterator[str]:
             process.wait()
 
 
-def _wait_until_done(connection: psycopg.Connection[tuple[Any, ...]]) -> None:
+def _wait_until_done(connection: psycopg.Connection[tuple[Any, ...]], ignored: str = "") -> None:
     """Wait until the job queue is empty. The cost of this query does not depend on the number of events."""
     deadline = time.monotonic() + TIMEOUT_S
-    while _row(connection, "SELECT EXISTS (SELECT FROM step_runs)")[0]:
+    while _row(connection, HAS_JOBS, {"ignored": ignored})[0]:
         assert time.monotonic() < deadline, "timed out waiting for the job queue to drain"
         time.sleep(0.02)
 
