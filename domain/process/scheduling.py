@@ -12,7 +12,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.capture_amounts import parcel_value
-from orderwright.domain.process.custom_steps.progress import awaits_signal, blocks
+from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
@@ -68,7 +68,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     )
     if view.returns.by_number:
         jobs = jobs.union(_return_label_jobs(view))
-    if view.process.custom_steps.planned:
+    if view.process.custom_steps.planned and not are_all_done(view):
         jobs = _with_custom_steps(view, jobs)
     payment, recovery = view.payment, view.process.recovery
     if recovery.requested_at:

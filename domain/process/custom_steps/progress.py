@@ -61,13 +61,24 @@ def step_key(view: OrderView, task: Task) -> str:
 
 def blocks(view: OrderView, point: Point, parcel: int = 0) -> bool:
     """Return whether a step at this point or an earlier one is unfinished. Without `parcel`, all parcels count."""
-    if not view.process.custom_steps.planned:
+    if not view.process.custom_steps.planned or are_all_done(view):
         return False
     points = POINTS[: POINTS.index(point) + 1]
     return any(
         task.step.before in points and (not parcel or task.parcel in {0, parcel}) and not is_finished(view, task)
         for task in tasks(view)
     )
+
+
+def are_all_done(view: OrderView) -> bool:
+    """Return True in the common case that every step is done and the order is unchanged. This only saves CPU time."""
+    order, steps = view.order, view.process.custom_steps
+    if order.cancel_reasons or len(steps.runs) != len(steps.planned):
+        return False
+    for (_, parcel), run in steps.runs.items():
+        if parcel or run.status != "done" or run.calling or not run.started or run.started.address != order.address:
+            return False
+    return True
 
 
 def is_finished(view: OrderView, task: Task) -> bool:
