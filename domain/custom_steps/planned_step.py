@@ -1,11 +1,12 @@
 """The stored definition of a custom step, which both an event and a service response contain."""
 
-from typing import Literal
+from typing import Literal, get_args
 
 from msgspec import Struct
 
 Point = Literal["authorize", "allocate", "dispatch", "close"]
 """The built-in step that a custom step precedes, in pipeline order."""
+POINTS: tuple[Point, ...] = get_args(Point)
 TimeoutAction = Literal["hold", "cancel", "continue"]
 
 

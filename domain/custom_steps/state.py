@@ -17,7 +17,7 @@ from orderwright.domain.custom_steps.events import (
     CustomStepWithdrawn,
     RunEvent,
 )
-from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep
 from orderwright.domain.personal import Note
 
 Status = Literal["planned", "running", "waiting", "done", "skipped", "refused", "timed_out", "undoing", "cancelled"]
@@ -31,6 +31,7 @@ class Run(Struct, frozen=True, kw_only=True):
     - `signaled_early`: the run was reported as done before it started, so it makes its call but does not wait.
     - `repeats`: another run follows the undo.
     - `reason`, `refusal`: why the call refused the order, and why a signal did. The latter is encrypted.
+    - `inputs`: the data that the steps at earlier points had when the run started, by name.
     """
 
     number: int = 1
@@ -42,6 +43,7 @@ class Run(Struct, frozen=True, kw_only=True):
     reason: str = ""
     refusal: Note = ""
     data: Note = ""
+    inputs: Mapping[str, Note] = field(default_factory=dict)
 
 
 class CustomSteps(Struct, frozen=True, kw_only=True):
@@ -60,7 +62,17 @@ def evolve(steps: CustomSteps, event: CustomStepEvent) -> CustomSteps:
     if isinstance(event, CustomStepsPlanned):
         return replace(steps, planned=steps.planned + event.steps)
     run = _evolve_run(steps.run(event.name, event.parcel), event)
+    if isinstance(event, CustomStepStarted):
+        run = replace(run, inputs=_earlier_data(steps, event))
     return replace(steps, runs={**steps.runs, (event.name, event.parcel): run})
+
+
+def _earlier_data(steps: CustomSteps, started: CustomStepStarted) -> dict[str, Note]:
+    points = {step.name: POINTS.index(step.before) for step in steps.planned}
+    earlier = [step for step in steps.planned if points[step.name] < points.get(started.name, 0)]
+    # A step before `dispatch` has data for each parcel, so a step of the whole order does not get it.
+    names = [step.name for step in earlier if step.before != "dispatch"]
+    return {name: data for name in names if (data := steps.run(name, 0).data)}
 
 
 def _evolve_run(run: Run, event: RunEvent) -> Run:

@@ -310,7 +310,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     order, payment = view.order, view.payment
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view) or _was_never_assessed(view)):
         yield _job(view, Step.RISK, 0, order.address + 1)
-    elif _needs_reauthorization(view):
+    elif _needs_reauthorization(view) and not _step_delays_reauthorization(view):
         yield from _reauthorization_jobs(view)
     elif not order.to_plan():
         return
@@ -323,6 +323,11 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _allocation_jobs(view)
     else:
         yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
+
+
+def _step_delays_reauthorization(view: OrderView) -> bool:
+    """Return whether a step before `authorize` is unfinished. Goods that have shipped are charged regardless."""
+    return blocks(view, "authorize") and all(map(view.payment.is_paid, view.handed_over()))
 
 
 def _was_never_assessed(view: OrderView) -> bool:

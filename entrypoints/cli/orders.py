@@ -212,7 +212,7 @@ def _event_row(event: "OrderEvent") -> dict[str, Any]:
 
 
 def _note_row(event: dict[str, Any]) -> dict[str, Any]:
-    return {"at": event["at"], "type": event["type"], "by": event["data"]["by"], "note": event["data"]["note"]}
+    return {"at": event["at"], "type": event["type"], "by": event["data"].get("by"), "note": event["data"]["note"]}
 
 
 @command(app, "timeline", data=True)

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from tests.checker.evidence import Event, Evidence, split_fulfillment
 from tests.checker.reference_model import OrderModel, by_line, parcel_kind
+from tests.checker.restores import recovered_positions
 from tests.checker.verdict import Findings
 
 Positions = dict[tuple[str, str], int]
@@ -14,10 +15,12 @@ _ADDITIONS = ("SentAnyway", "UnitsRestored")
 
 
 def causes_come_first(evidence: Evidence) -> Findings:
+    recovered = recovered_positions(evidence)
     for order_id, events in evidence.orders.items():
         model, positions = OrderModel(order_id), Positions()
         for event in events:
-            rule = _RULES.get(event.type)
+            is_early = event.position in recovered and _awaits_assessment(event, events)
+            rule = _requires_active_order if is_early else _RULES.get(event.type)
             for problem in rule(event, model, positions) if rule else ():
                 yield order_id, f"{event.type} at {event.position} {problem}"
             model.apply(event)
@@ -29,6 +32,12 @@ def causes_come_first(evidence: Evidence) -> Findings:
             for stream in () if parcel.source else parcel.by_stream():  # K13 checks the deduction of surplus
                 if ("StockShipped", f"{stream} {parcel.fulfillment_id}") not in positions:
                     yield parcel.fulfillment_id, f"was handed over, but never left {stream}"
+
+
+def _awaits_assessment(event: Event, events: list[Event]) -> bool:
+    """Return whether an authorization precedes the lost assessment, which runs again to plan the custom steps."""
+    first = next((other for other in events if other.type in ("RiskAssessed", "CancellationRequested")), None)
+    return event.type == "AuthorizationStarted" and first is not None and first.position > event.position
 
 
 def _subject(event: Event) -> str:

@@ -60,20 +60,21 @@ def fold_steps(events: Iterable[Event]) -> StepModel:
 
 def step_violations(events: Iterable[Event]) -> Iterator[str]:
     """Yield every custom step event of a process stream that is illegal in the state of its run."""
-    model = StepModel()
+    model, was_restored = StepModel(), False
     for event in events:
+        was_restored |= event.type == "RecoveryChecked"
         if event.type == "CustomStepsPlanned":
             names = [*model.planned, *(step["name"] for step in event.data["steps"])]
             yield from (f"the step {name} was planned twice" for name in set(names) if names.count(name) > 1)
         elif event.type.startswith("CustomStep"):
             name, parcel = event.data["name"], event.data["parcel"]
             run = model.run(name, parcel)
-            if not _is_legal(event, run, model.planned.get(name)):
+            if not _is_legal(event, run, model.planned.get(name), was_restored=was_restored):
                 yield f"{event.type} (version {event.version}) is illegal for the step {name}/{parcel}, which is {run}"
         model.apply(event)
 
 
-def _is_legal(event: Event, run: StepRun, step: Row | None) -> bool:  # noqa: PLR0911 - one case per event
+def _is_legal(event: Event, run: StepRun, step: Row | None, *, was_restored: bool) -> bool:  # noqa: PLR0911 - one case per event
     data = event.data
     if event.type == "CustomStepSignaled":
         return run.state in _UNFINISHED or (run.state, data["outcome"]) == ("undoing", "skipped")
@@ -89,9 +90,8 @@ def _is_legal(event: Event, run: StepRun, step: Row | None) -> bool:  # noqa: PL
         case "CustomStepTimedOut":
             deadline = (run.started or {}).get("deadline")
             is_due = deadline is not None and parse_timestamp(deadline) <= parse_timestamp(data["at"])
-            actions = {"cancel": ("cancel", "hold"), "continue": ("continue",)}.get(
-                step.get("on_timeout", ""), ("hold",)
-            )
+            action = step.get("on_timeout", "hold")
+            actions = (action, "hold") if action == "cancel" or was_restored else (action,)
             return run.state in ("running", "waiting") and is_due and data["action"] in actions
         case "CustomStepWithdrawn":
             is_active = run.started is not None and run.state not in ("undoing", "cancelled")

@@ -8,6 +8,7 @@ from tests.checker import (
     circuit_breakers,
     clients,
     completion,
+    custom_steps,
     dead_letters,
     event_log,
     integers,
@@ -71,6 +72,8 @@ def _order_invariants(expect: Expect) -> list[Invariant]:
         Invariant("K3", "each order is stored once, as submitted", submissions.orders_are_stored_once),
         Invariant("K8", "every order closes once or can still progress", ends),
         Invariant("K9", "the counts add up, in every sample and at the end", submissions.counts_add_up),
+        Invariant("K43", "no order passes a point with an unfinished custom step", custom_steps.orders_wait_for_steps),
+        Invariant("K44", "the custom steps of cancelled goods are undone", custom_steps.cancelled_steps_are_undone),
         Invariant("K38", "no personal data is in plain text", personal_data.no_plaintext_personal_data),
         Invariant("K39", "all encrypted data can be decrypted", personal_data.encrypted_data_is_readable),
     ]

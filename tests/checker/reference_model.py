@@ -344,7 +344,8 @@ def _declined(model: OrderModel, event: Event) -> None:
 
 def _captured(model: OrderModel, event: Event) -> None:
     model.captured[event.data["fulfillment_id"]] = event.data["amount"]["amount"]
-    model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]].money = None
+    if number := split_fulfillment(event.data["fulfillment_id"])[1]:  # 0 is a checkout charge for unshipped goods
+        model.parcels[number].money = None
     model.unknown = False
 
 

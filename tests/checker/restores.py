@@ -71,3 +71,13 @@ def remembered_emails(evidence: Evidence) -> list[Row]:
         else:
             forgotten.add((row["key"], period))
     return remembered
+
+
+def recovered_positions(evidence: Evidence) -> set[int]:
+    """Return the positions of the events that recovery checks added, which precede `RecoveryChecked` in its append."""
+    return {
+        event.position
+        for check in evidence.of_type("RecoveryChecked")
+        for event in evidence.orders[check.order_id]
+        if event.position < check.position and event.meta["command_id"] == check.meta["command_id"]
+    }

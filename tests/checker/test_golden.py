@@ -33,6 +33,7 @@ from tests.checker.refund_corruptions import REFUND_CORRUPTIONS
 from tests.checker.restore_corruptions import RESTORE_CORRUPTIONS
 from tests.checker.runtime_corruptions import RUNTIME_CORRUPTIONS
 from tests.checker.sources import read_recorded, record
+from tests.checker.step_corruptions import STEP_CORRUPTIONS
 
 GOOD = Path(__file__).parent / "golden" / "good.jsonl"
 WATCHED = GOOD.with_name("watched.jsonl")
@@ -57,7 +58,9 @@ def test_valid_history_passes() -> None:
 
 
 @pytest.mark.parametrize(
-    ("invariant", "corrupt"), ORDER_CORRUPTIONS, ids=lambda value: getattr(value, "__name__", value)
+    ("invariant", "corrupt"),
+    [*ORDER_CORRUPTIONS, *STEP_CORRUPTIONS],
+    ids=lambda value: getattr(value, "__name__", value),
 )
 def test_order_corruption_is_detected(invariant: str, corrupt: Corruption) -> None:
     run = MutableEvidence(good())
@@ -130,7 +133,8 @@ def test_corruption_after_a_restore_is_detected(invariant: str, corrupt: Corrupt
 
 def test_every_invariant_has_a_corruption() -> None:
     checked = {judgement.name for judgement in check_invariants(good()).results}
-    assert checked == {invariant for invariant, _ in (*ORDER_CORRUPTIONS, *RUNTIME_CORRUPTIONS, *REFUND_CORRUPTIONS)}
+    corruptions = (*ORDER_CORRUPTIONS, *RUNTIME_CORRUPTIONS, *REFUND_CORRUPTIONS, *STEP_CORRUPTIONS)
+    assert checked == {invariant for invariant, _ in corruptions}
 
 
 def test_evidence_that_is_required_and_missing_leaves_the_verdict_unknown() -> None:

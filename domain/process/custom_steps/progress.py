@@ -1,17 +1,16 @@
 """Derive which custom steps an order still needs, which of them stop it, and which must be withdrawn."""
 
 from collections.abc import Iterator
-from typing import NamedTuple, get_args
+from typing import NamedTuple
 
 from orderwright.domain.custom_steps.events import WithdrawalCause
-from orderwright.domain.custom_steps.planned_step import PlannedStep, Point
+from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep, Point
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, subtract_units
 
-POINTS: tuple[Point, ...] = get_args(Point)
 _ORDINALS_PER_RUN = 1_000
 
 

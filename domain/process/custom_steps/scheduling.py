@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from orderwright.domain.process.custom_steps.progress import POINTS, Task, blocks, is_calling, tasks, withdrawal_cause
+from orderwright.domain.custom_steps.planned_step import POINTS
+from orderwright.domain.process.custom_steps.progress import Task, blocks, is_calling, tasks, withdrawal_cause
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.surplus import owed_surplus

@@ -30,6 +30,7 @@ from orderwright.domain.process.steps.context import (
     request_check,
     require_placed,
 )
+from orderwright.domain.process.steps.parcels import defer_until_payable
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream
 from orderwright.domain.values import NO_ADDRESS, Units, common_units, subtract_units
@@ -47,9 +48,17 @@ def backordered_stock(view: OrderView) -> set[str]:
 
 
 def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    placed, order = require_placed(view), view.order
-    if order.holds or blocks(view, "allocate"):
+    if view.order.holds or blocks(view, "allocate"):
         return _pause_backorders(view, context)
+    # The allocation delivers the digital lines, and a wait or a hold may have outlasted the authorization.
+    if split_physical_and_digital(view.order)[1] and (deferred := defer_until_payable(view, context)):
+        return deferred
+    return allocate(view, key, context)
+
+
+def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Plan the parcels and backorders of an order that is not on hold."""
+    placed, order = require_placed(view), view.order
     if (due := release_date(view)) and context.now < due:
         return StepResult(again_after=due - context.now)
     demand, digital = split_physical_and_digital(order)

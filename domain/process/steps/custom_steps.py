@@ -20,7 +20,7 @@ from orderwright.domain.custom_steps.events import (
 )
 from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.process.custom_steps import progress
-from orderwright.domain.process.custom_steps.progress import POINTS, Task
+from orderwright.domain.process.custom_steps.progress import Task
 from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
@@ -28,6 +28,7 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
     on_order,
     require_placed,
     unexpected_response,
@@ -67,8 +68,9 @@ def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
         deadline=None if step.timeout_s is None else context.now + timedelta(seconds=step.timeout_s),
         at=context.now,
     )
-    request = _request(view, task, started, undo=False) if step.has_run else None
-    return StepResult(changes=() if run.started else record(view, started), request=request)
+    changes = () if run.started else record(view, started)
+    request = _request(view, _require_task(after(view, changes), key), started, undo=False) if step.has_run else None
+    return StepResult(changes=changes, request=request)
 
 
 def conclude_custom(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -109,7 +111,7 @@ def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
     task = _require_task(view, key._replace(part=key.part - FIRST_TIMER_PART))
     if (started := task.run.started) and started.deadline and context.now < started.deadline:
         return StepResult(again_after=started.deadline - context.now)
-    action = task.step.on_timeout
+    action = "hold" if _may_have_lost_a_report(view, task, context) else task.step.on_timeout
     cancellation: Changes = ()
     if action == "cancel" and not (view.order.to_plan() or len(view.handed_over()) < len(view.order.assignments)):
         action = "hold"
@@ -136,6 +138,14 @@ def _require_task(view: OrderView, key: JobKey) -> Task:
     return task
 
 
+def _may_have_lost_a_report(view: OrderView, task: Task, context: Context) -> bool:
+    """Return whether the database lost events while the run was waiting, so that only a person can tell its result."""
+    restore, started = context.restore, task.run.started
+    if restore is None or started is None or started.at > restore.at:
+        return False
+    return restore.confirmed or view.process.recovery.found_lost_calls
+
+
 def _withdraw(view: OrderView, task: Task, cause: WithdrawalCause, context: Context) -> Changes:
     event = CustomStepWithdrawn(
         name=task.step.name, parcel=task.parcel, cause=cause, needs_undo=task.step.has_undo, at=context.now
@@ -145,14 +155,9 @@ def _withdraw(view: OrderView, task: Task, cause: WithdrawalCause, context: Cont
 
 def _request(view: OrderView, task: Task, started: CustomStepStarted, *, undo: bool) -> outside.CallCustomStep:
     """Describe the order as it was when the run started, so that every attempt and the undo get the same data."""
-    placed, earlier = require_placed(view), POINTS[: POINTS.index(task.step.before)]
-    results = {
-        other.step.name: other.run.data
-        for other in progress.tasks(view)
-        if other.run.data and other.parcel in {0, task.parcel} and (other.step.before in earlier or other == task)
-    }
-    if not undo:
-        results.pop(task.step.name, None)
+    placed, results = require_placed(view), dict(task.run.inputs)
+    if undo and task.run.data:
+        results[task.step.name] = task.run.data
     created = view.fulfillments[task.parcel].created if task.parcel else None
     subject = outside.StepSubject(
         placed=placed,

@@ -14,7 +14,7 @@ from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps import departures, parcels, picking
-from orderwright.domain.process.steps.allocation import begin_allocate, split_physical_and_digital, stock_to_allocate
+from orderwright.domain.process.steps.allocation import allocate, split_physical_and_digital, stock_to_allocate
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -87,7 +87,7 @@ def plan_for_a_report(draft: Draft) -> None:
     if order.holds or order.cancelling or split_physical_and_digital(order)[1] or not (order.to_plan() and has_stock):
         return
     savepoint = context.stock.savepoint()
-    changes = begin_allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), context).changes
+    changes = allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), context).changes
     kinds = {type(event) for _, events in changes for event in events}
     if fulfillments.FulfillmentCreated in kinds and LinesCancelled not in kinds:
         draft.apply(changes)
@@ -113,7 +113,7 @@ def _plan(draft: Draft, number: int) -> str:
     if order.holds or order.cancelling or not order.to_plan():
         state = "on hold" if order.holds else "being cancelled" if order.cancelling else "planned differently"
         return f"parcel {number} was created after the backup, in which the order is {state}"
-    draft.apply(begin_allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), draft.context).changes)
+    draft.apply(allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), draft.context).changes)
     if number not in draft.view.fulfillments:
         return f"the restored stock does not produce parcel {number}; a stock delivery may have been lost"
     return ""
