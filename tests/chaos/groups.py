@@ -34,6 +34,7 @@ SHORT_TIMEOUTS = {
     "ORDERWRIGHT_BREAKER_RELEASE_FLOOR": "50",
     "ORDERWRIGHT_WAREHOUSES": "EAST:US,CA;WEST",
 }
+CUSTOM_STEPS = "tests.custom_steps.logged_steps:erp,tests.custom_steps.logged_steps:engraving"
 NO_RABBITMQ = "RabbitMQ is not installed"
 
 
@@ -174,6 +175,12 @@ GROUPS: dict[str, InstallationFactory] = {
     "services": _with_stripe_and_smtp,
     "picks_and_refunds": _on_pgmq(
         DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_MANUAL_REVIEW, warehouse=True)
+    ),
+    "custom_steps": _on_pgmq(
+        DeploymentConfig(
+            settings={**SHORT_TIMEOUTS, "ORDERWRIGHT_CUSTOM_STEPS": CUSTOM_STEPS},
+            behaviour={**NO_FAULTS, "reject_share": 0.0, "hard_decline_share": 0.0},
+        )
     ),
     "projections": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "intake": _on_pgmq(

@@ -25,6 +25,7 @@ MODULES = (
     "gateway",
     "picks_and_refunds",
     "returns",
+    "custom_steps",
     "services",
     "easypost",
     "projections",

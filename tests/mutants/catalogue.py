@@ -284,4 +284,16 @@ MUTANTS: tuple[Mutant, ...] = (
             "    if not payment and (",
         ),
     ),
+    _mutant(
+        *("M31", "a parcel does not wait for its custom step", "custom_steps", "K43"),
+        Edit("domain/process/scheduling.py", 'not (blocked or blocks(view, "dispatch", number))', "not blocked"),
+    ),
+    _mutant(
+        *("M32", "a pending custom step counts as finished", "custom_steps", "K43"),
+        Edit("domain/process/custom_steps/progress.py", '{"done", "skipped",', '{"waiting", "done", "skipped",'),
+    ),
+    _mutant(
+        *("M33", "an order closes without the undo of its custom step", "custom_steps", "K44"),
+        Edit("domain/process/steps/custom_steps.py", "needs_undo=task.step.has_undo", "needs_undo=False"),
+    ),
 )

@@ -6,7 +6,7 @@ A scenario does not fail when a wait times out: it continues, and the checker de
 from collections.abc import Callable, Mapping
 
 from tests.checker.expect import Expect
-from tests.mutants import clock_scenarios, golden_scenario, messaging_scenarios, refund_scenarios
+from tests.mutants import clock_scenarios, golden_scenario, messaging_scenarios, refund_scenarios, step_scenarios
 from tests.mutants.harness import Harness, make_order
 
 Scenario = Callable[[Harness], Expect]
@@ -205,6 +205,7 @@ SCENARIOS: Mapping[str, Scenario] = {
         *messaging_scenarios.SCENARIOS,
         *clock_scenarios.SCENARIOS,
         *refund_scenarios.SCENARIOS,
+        *step_scenarios.SCENARIOS,
         golden_scenario.everything,
     )
 }

@@ -4,6 +4,7 @@
 --seed 123 --trace    print every step
 --seed 123 --minimize find the smallest scenario that still fails
 --seeds 10000         run this many seeds, starting at --first (default: 1), and print a summary
+--custom-steps        add random custom steps and address changes to each scenario
 """
 
 import argparse
@@ -14,6 +15,7 @@ from tests.simulation.minimize import describe, minimize
 from tests.simulation.parallel import run_seeds
 from tests.simulation.run import Outcome, simulate
 from tests.simulation.scenario import scenario_for
+from tests.simulation.step_scenarios import scenario_with_steps
 from tests.simulation.trace import print_line
 
 TRACE_TAIL_LINES = 60
@@ -28,10 +30,12 @@ def run(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--seeds", type=int, default=1000)
     parser.add_argument("--first", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=0)
+    parser.add_argument("--custom-steps", action="store_true")
     options = parser.parse_args(arguments)
+    factory = scenario_with_steps if options.custom_steps else scenario_for
     if options.seed is None:
-        return run_seeds(options.first, options.seeds, jobs=options.jobs)
-    scenario = scenario_for(options.seed)
+        return run_seeds(options.first, options.seeds, jobs=options.jobs, factory=factory)
+    scenario = factory(options.seed)
     if options.minimize:
         scenario = minimize(scenario)
         print_line(describe(scenario))

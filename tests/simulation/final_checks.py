@@ -19,7 +19,7 @@ def check_final_state(
     yield from _check_submissions(oracle)
     yield from (("job queue", f"{row} is left") for row in work_left)
     for order_id, order in sorted(oracle.orders.items()):
-        blocked = any(step != "notify" for step, *_ in order.failed)
+        blocked = any(step not in ("notify", "custom", "undo") for step, *_ in order.failed)
         if order.placed is not None and not order.closed and not (may_wait and order.holds and not blocked):
             state = "held for " + ", ".join(sorted(order.holds)) if order.holds else "stuck"
             yield order_id, f"is open: {state}, dead: {sorted(order.failed)}"

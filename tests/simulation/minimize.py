@@ -43,6 +43,7 @@ def _reductions(scenario: Scenario) -> Iterator[Scenario]:
         yield replace(scenario, rates={kind: scenario.rates[kind] for kind in kinds})
     for plan in _subsets(scenario.plan):
         yield replace(scenario, plan=tuple(plan))
+    yield from (replace(scenario, custom_steps=tuple(steps)) for steps in _subsets(scenario.custom_steps) if steps)
     if scenario.workers > 1:
         yield replace(scenario, workers=scenario.workers - 1)
     for simpler in SIMPLIFICATIONS:
@@ -67,11 +68,12 @@ def describe(scenario: Scenario) -> str:
     plan = "\n".join(
         f"    {fault.at:8.3f} s  {fault.kind} ({fault.duration_s:g} s, {fault.target:.3f})" for fault in scenario.plan
     )
+    steps = "".join(f"  {step}\n" for step in scenario.custom_steps)
     return (
         f"orders {scenario.orders}, {scenario.workers} workers, stock {scenario.stock}, "
         f"poison {scenario.poison}, persistent errors {scenario.persistent_error_share}, "
         f"declines {scenario.declines}, pending {scenario.pending_share}, "
         f"refunds {scenario.refund_share}, sent by {scenario.sender}, own services {scenario.own_services}"
         f", prepaid {scenario.prepaid_share}, one capture: {scenario.one_capture or 'no'}\n"
-        f"  random: {rates}\n  planned:\n{plan or '    nothing'}"
+        f"{steps}  random: {rates}\n  planned:\n{plan or '    nothing'}"
     )

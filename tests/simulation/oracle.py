@@ -5,7 +5,7 @@ dead-lettered only with cause, and stock allocations match their parcels. See `f
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
@@ -32,6 +32,7 @@ class Oracle:
         self.expected_dead: set[JobKey] = set()
         self.failed_attempts: Counter[JobKey] = Counter()
         self.epochs: dict[JobKey, int] = {}
+        self.on_commit: Callable[[Sequence[RecordedEvent]], None] = lambda _: None
         self._database = database
         self._attempts = attempts
         self._versions: Counter[str] = Counter()
@@ -72,13 +73,15 @@ class Oracle:
         if last == self._position:
             return
         touched: dict[str, None] = {}
-        for recorded in store.read_all(after=self._position, limit=last - self._position):
+        events = store.read_all(after=self._position, limit=last - self._position)
+        for recorded in events:
             self._check_event(recorded)
             if recorded.stream.startswith("stock-"):
                 touched[recorded.stream] = None
         self._position = last
         for stream in touched:
             self._check_allocations(stream)
+        self.on_commit(events)
 
     def _check_event(self, recorded: RecordedEvent) -> None:
         stream, event = recorded.stream, recorded.event

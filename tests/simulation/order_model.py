@@ -31,6 +31,7 @@ class Parcel:
     `removed`: the units that were cancelled or taken out, and have not left.
     `surplus`: the units that left unplanned, and were not accepted as a shipment.
     `to_deduct`: how many units left, except those that a person was asked to write off.
+    `address`: the number of address changes before the label was requested.
     """
 
     units: dict[str, int] = field(default_factory=dict)
@@ -48,6 +49,7 @@ class Parcel:
     own_service: bool = False
     buys_label: bool = False
     untracked: bool = False
+    address: int = 0
 
     def is_shipped(self) -> bool:
         """Return whether a handover to the carrier has been recorded."""
@@ -72,6 +74,7 @@ class Order:
     `collected`: the `captured` amounts, grouped by the parcel in each capture's idempotency key.
     `accepted`: parcels whose units left unplanned and were accepted as a shipment.
     `was_reduced`: a parcel has lost units that the order must still ship.
+    `address`: the number of address changes.
     `refunds`: refunds by number.
     `refused_by`: the warehouses that the order must avoid.
     `refund_references`: the gateway's references for completed refunds.
@@ -103,6 +106,7 @@ class Order:
     assigned: set[str] = field(default_factory=set)
     accepted: set[str] = field(default_factory=set)
     was_reduced: bool = False
+    address: int = 0
     cancelled: Counter[str] = field(default_factory=Counter)
     failed: dict[RunId, str] = field(default_factory=dict)
     succeeded: set[RunId] = field(default_factory=set)
@@ -110,7 +114,7 @@ class Order:
     refused_by: set[str] = field(default_factory=set)
 
     def is_blocked(self) -> bool:
-        return any(run_id[0] not in ("notify", "refund") for run_id in self.failed)
+        return any(run_id[0] not in ("notify", "refund", "custom", "undo") for run_id in self.failed)
 
     def is_incomplete(self) -> bool:
         """Return whether a `ship-complete` order has lost units that no parcel contains yet."""
@@ -151,6 +155,12 @@ def _hold(order: Order, _: str, event: Any) -> None:
     require(not order.closed and (not order.cancelling or order.partial_cancel), "held while closed or being cancelled")
     require((event.name or event.reason) not in order.holds, "a hold replaced another one")
     order.holds.add(event.name or event.reason)
+
+
+def _address_changed(order: Order, _: str, __: Any) -> None:
+    require(not order.closed, "address changed after the close")
+    order.clear_failures("risk")
+    order.address += 1
 
 
 def _planned(order: Order, _: str, event: Any) -> None:
@@ -399,6 +409,8 @@ def _call_started(states: str, action: str, *, compensating: bool = False) -> Ca
             require(not order.is_blocked(), f"{action} despite a dead-lettered run")
             require(not order.payment_unknown, f"{action} while the outcome of a payment is unknown")
             require(not order.is_incomplete(), f"{action} while the ship-complete order is missing units")
+            parcel.address = event.address if states == "created" or parcel.buys_label else parcel.address
+            require(parcel.address == order.address, f"{action} for a former address")
         require(
             not parcel.pending_key and parcel.state in states.split(),
             f"{action} while {parcel.state} {parcel.pending_key}",
@@ -428,9 +440,10 @@ def _call_finished(state: str = "") -> Callable[[Order, str, Any], None]:
 
 def _pick_cancel_started(order: Order, name: str, event: Any) -> None:
     has_surplus = any(parcel.surplus for parcel in order.parcels.values())
+    is_readdressed = order.parcels[name].address != order.address
     require(
-        order.holds or order.cancelling or has_surplus or order.is_incomplete(),
-        "pick cancelled without a hold, cancellation, surplus or missing unit",
+        order.holds or order.cancelling or has_surplus or order.is_incomplete() or is_readdressed,
+        "pick cancelled without a hold, cancellation, surplus, missing unit or new address",
     )
     _call_started("picking", "pick cancelled", compensating=True)(order, name, event)
 
@@ -544,6 +557,11 @@ def _parcel_cancelled(order: Order, name: str, _: Any) -> None:
 
 
 def _label_settled(order: Order, name: str, event: Any) -> None:
+    if (parcel := order.parcels[name]).state == "labeled":
+        require(parcel.address != order.address, "label refunded although its address is current")
+        _call_finished("created")(order, name, event)
+        parcel.tracking = ""
+        return
     _call_finished()(order, name, event)
     require(order.parcels[name].label_refund_due, "label refunded although no refund was due")
     order.parcels[name].label_refund_due = False
@@ -580,6 +598,7 @@ def _require_placed(order: Order, _: str, __: Any) -> None:
 _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "OrderPlaced": _placed,
     "RiskAssessed": _require_placed,
+    "ShippingAddressChanged": _address_changed,
     "HoldPlaced": _hold,
     "HoldReleased": _released_hold,
     "FulfillmentPlanned": _planned,
@@ -634,7 +653,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "UnitsTakenOut": _units_removed,
     "ShortPicked": _units_removed,
     "StoodDown": _parcel_cancelled,
-    "LabelRefundStarted": _call_started("cancelled shipped delivered", "refunded", compensating=True),
+    "LabelRefundStarted": _call_started("labeled cancelled shipped delivered", "refunded", compensating=True),
     "LabelRefunded": _label_settled,
     "LabelRefundFailed": _label_settled,
     "StepSucceeded": _succeeded,
@@ -642,4 +661,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "StepRetried": _retried,
     "StepDiscarded": _require_placed,
     "StepRestored": _require_placed,
+    "CustomStepsPlanned": _require_placed,  # `step_checks` checks these events
+    **{f"CustomStep{name}": _require_placed for name in ("Started", "Returned", "Signaled", "Withdrawn", "Undone")},
+    "CustomStepTimedOut": lambda order, _, __: order.clear_failures("expire"),
 }

@@ -9,16 +9,17 @@ import os
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import dataclass, field
 
 from tests.simulation.run import Outcome, simulate
-from tests.simulation.scenario import scenario_for
+from tests.simulation.scenario import Scenario, scenario_for
 from tests.simulation.trace import print_line
 
 CHUNK_SIZE = 20
 MAX_REPORTED = 20
+ScenarioFactory = Callable[[int], Scenario]
 
 
 @dataclass(slots=True)
@@ -50,11 +51,11 @@ class Summary:
         )
 
 
-def run_chunk(first: int, count: int) -> list[Outcome]:
+def run_chunk(first: int, count: int, factory: ScenarioFactory = scenario_for) -> list[Outcome]:
     """Run consecutive seeds. Traces are omitted from the outcomes because a run can be reproduced."""
     gc.disable()  # a run leaves only a few megabytes of garbage, so collecting once per chunk is faster
     try:
-        return [_without_trace(simulate(scenario_for(seed))) for seed in range(first, first + count)]
+        return [_without_trace(simulate(factory(seed))) for seed in range(first, first + count)]
     finally:
         gc.enable()
         gc.collect()
@@ -72,33 +73,32 @@ def _without_trace(outcome: Outcome) -> Outcome:
     )
 
 
-def run_seeds(first: int, count: int, *, jobs: int = 0) -> int:
+def run_seeds(first: int, count: int, *, jobs: int = 0, factory: ScenarioFactory = scenario_for) -> int:
     """Run the seeds and print a summary. Return 1 if any failed, otherwise 0."""
     summary, started = Summary(), time.monotonic()
-    for outcomes in _chunks(first, count, jobs or os.cpu_count() or 1):
+    for outcomes in _chunks(first, count, jobs or os.cpu_count() or 1, factory):
         for outcome in outcomes:
             summary.add(outcome)
             if outcome.findings and len(summary.failures) <= MAX_REPORTED:
-                _report_failure(outcome)
+                _report_failure(outcome, "" if factory is scenario_for else " --custom-steps")
         _progress(summary, count, time.monotonic() - started)
     sys.stderr.write("\n")
     print_line(summary.text(time.monotonic() - started))
     return 1 if summary.failures else 0
 
 
-def _chunks(first: int, count: int, jobs: int) -> Iterator[list[Outcome]]:
+def _chunks(first: int, count: int, jobs: int, factory: ScenarioFactory) -> Iterator[list[Outcome]]:
     starts = range(first, first + count, CHUNK_SIZE)
     with ProcessPoolExecutor(max_workers=jobs) as pool:
-        running = [pool.submit(run_chunk, start, min(CHUNK_SIZE, first + count - start)) for start in starts]
+        running = [pool.submit(run_chunk, start, min(CHUNK_SIZE, first + count - start), factory) for start in starts]
         for done in as_completed(running):
             yield done.result()
 
 
-def _report_failure(outcome: Outcome) -> None:
+def _report_failure(outcome: Outcome, options: str) -> None:
     subject, description = outcome.findings[0]
-    print_line(
-        f"\nseed {outcome.seed}: {subject}: {description}\n  python -m tests.simulation --seed {outcome.seed} --trace"
-    )
+    command = f"python -m tests.simulation{options} --seed {outcome.seed} --trace"
+    print_line(f"\nseed {outcome.seed}: {subject}: {description}\n  {command}")
 
 
 def _progress(summary: Summary, count: int, seconds: float) -> None:

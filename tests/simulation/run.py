@@ -110,9 +110,10 @@ class Run:
         self._do_manual_work()
 
     def _do_manual_work(self) -> None:
-        """Handle dead letters, picks and refunds, and unless `passive_staff` is set, payments, holds and backorders."""
+        """Handle dead letters, steps, picks and refunds, and without `passive_staff`, payments, holds and backorders."""
         world = self._world
         world.operators.process_pending()
+        world.custom_steps.process_pending()
         world.packers.process_pending()
         world.finance.refund_closed_orders()
         if not world.scenario.passive_staff:
@@ -141,7 +142,7 @@ class Run:
         if world.scheduler.pending_work:
             return False
         held = not world.scenario.passive_staff and any(order.holds for order in world.oracle.orders.values())
-        return not (held or self._work_left())
+        return not (held or self._work_left() or any(world.custom_steps.checker.waits()))
 
     def _work_left(self) -> list[str]:
         """Describe the runs left in the job queue, except those whose dead letter is obsolete."""
@@ -155,6 +156,8 @@ class Run:
         for subject, description in check_final_state(
             world.oracle, world.services.records, self._work_left(), may_wait=world.scenario.passive_staff
         ):
+            world.oracle.report(subject, description)
+        for subject, description in world.custom_steps.checker.final_findings():
             world.oracle.report(subject, description)
 
     @contextmanager

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Literal
 
+from orderwright.domain.custom_steps.planned_step import PlannedStep
 from tests.simulation.seeded_random import seeded_rng
 
 MAX_RATES: Mapping[str, float] = {
@@ -88,6 +89,7 @@ class Scenario:
     `pending_share`: the share of operations that complete asynchronously.
     `refund_share`: the share of customers who request a refund after their order closes.
     `own_services`: only the first warehouse uses `sender`. The second has its own service, and a third is a supplier.
+    `custom_steps`: the shop's own steps; see `step_scenarios`.
     """
 
     seed: int
@@ -109,6 +111,7 @@ class Scenario:
     pending_share: float
     refund_share: float
     own_services: bool
+    custom_steps: tuple[PlannedStep, ...] = ()
 
     def kinds(self) -> list[str]:
         """Return the enabled fault kinds."""

@@ -94,4 +94,7 @@ _HANDLERS: dict[str, Callable[["World", ScheduledFault], None]] = {
     "bounce": lambda world, _: world.finance.bounce(),
     "retry dead letters": lambda world, _: world.operators.process_pending(),
     "second relay": _second_relay,
+    "step action": lambda world, fault: world.custom_steps.act(_target_order(world, fault)),
+    "address change": lambda world, fault: world.custom_steps.change_address(_target_order(world, fault)),
+    "step outage": _outage("custom_steps"),
 }

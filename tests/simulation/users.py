@@ -75,7 +75,10 @@ class Users:
         wakeups = WakeUps(world.broker)  # type: ignore[arg-type]
         self._store = connection
         self.handler = CommandHandler(
-            store=connection, send_wakeups=world.ignore_broker_errors(wakeups.send), policy=world.policy
+            store=connection,
+            send_wakeups=world.ignore_broker_errors(wakeups.send),
+            policy=world.policy,
+            key_store=world.key_store,
         )
         clock = lambda: world.scheduler.active_s  # noqa: E731
         self._intake = Intake(connection, wakeups.send, world.policy, key_store=world.key_store, clock=clock)

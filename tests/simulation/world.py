@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
 
@@ -18,6 +19,7 @@ from tests.memory.breakers import MemoryBreakers
 from tests.memory.customer_keys import MemoryPersonKeys
 from tests.simulation.breaker_checks import BreakerChecker
 from tests.simulation.broker import Broker
+from tests.simulation.custom_steps import CustomSteps
 from tests.simulation.database import Database, Killed
 from tests.simulation.external_services import ExternalServices
 from tests.simulation.finance_staff import FinanceStaff
@@ -58,6 +60,7 @@ class World:
             warehouse_setups=OWN_SERVICES if scenario.own_services else {},
             one_capture=scenario.one_capture == "in the settings",
             cancel_unpaid=scenario.seed % 2 == 0,
+            has_custom_steps=bool(scenario.custom_steps),
         )
         self.retry = RetryPolicy()
         self.warehouses = (*WAREHOUSES, SUPPLIER) if scenario.own_services else WAREHOUSES
@@ -87,7 +90,11 @@ class World:
         )
         self.services.report = self.oracle.report
         self.key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
-        self.ports = DecryptingGateway(self.services.ports(), self.key_store)
+        self.custom_steps = CustomSteps(self, seeded_rng(seed, "step outcomes"))
+        if self.scenario.custom_steps:
+            self.oracle.on_commit = self.custom_steps.checker.check_commit
+        gateways = replace(self.services.ports(), custom_steps=self.custom_steps.caller)
+        self.ports = DecryptingGateway(gateways, self.key_store)
 
     def _build_processes(self) -> None:
         seed = self.scenario.seed
@@ -120,6 +127,9 @@ class World:
             return action()
         finally:
             self._current.pop()
+
+    def current_process(self) -> Process:
+        return self._current[-1]
 
     def reach(self, point: str, key: str) -> None:
         """Handle a failpoint: possibly kill the current process or let other processes run."""
