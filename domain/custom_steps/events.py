@@ -22,22 +22,16 @@ class CustomStepsPlanned(TimelineEvent, frozen=True, kw_only=True):
         return ", ".join(f"{step.name} before {step.before}" for step in self.steps)
 
 
-class _StepEvent(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    name: str
-    parcel: int
-    at: datetime
-
-    def subject(self) -> str:
-        return f"step {self.name}" + (f" of parcel {self.parcel}" if self.parcel else "")
-
-
-class CustomStepStarted(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+class CustomStepStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A custom step started. `parcel` is 0 for a step of the whole order.
 
     `calls` is false if the step only waits. `address` (the number of address changes), `country` and `units` describe
     the order that the step received.
     """
 
+    name: str
+    parcel: int
+    at: datetime
     key: str
     calls: bool
     address: int
@@ -47,65 +41,81 @@ class CustomStepStarted(_StepEvent, frozen=True, kw_only=True, omit_defaults=Tru
 
     def summary(self) -> str:
         deadline = f", due by {format_time(self.deadline)}" if self.deadline else ""
-        return f"{self.subject()} {'started' if self.calls else 'is waiting'}{deadline}"
+        return f"{_subject(self)} {'started' if self.calls else 'is waiting'}{deadline}"
 
 
-class CustomStepReturned(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+class CustomStepReturned(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """The call of a custom step ended. The outcome `unknown` means that the step had ended before the call succeeded.
 
     `reason` explains a refusal, without personal data. `note` holds the step's data as JSON.
     """
 
+    name: str
+    parcel: int
+    at: datetime
     outcome: Literal["done", "pending", "refused", "unknown"]
     reason: str = ""
     note: Note = ""
 
     def summary(self) -> str:
         texts = {"pending": "is waiting", "refused": f"refused ({self.reason})", "unknown": "is no longer called"}
-        return f"{self.subject()} {texts.get(self.outcome, self.outcome)}"
+        return f"{_subject(self)} {texts.get(self.outcome, self.outcome)}"
 
 
-class CustomStepSignaled(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+class CustomStepSignaled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A person or another system reported the outcome of a custom step, or an operator skipped it.
 
     `note` holds the data as JSON if the outcome is `done`, and otherwise the reason.
     """
 
+    name: str
+    parcel: int
+    at: datetime
     outcome: Literal["done", "refused", "skipped"]
     by: str
     note: Note = ""
 
     def summary(self) -> str:
-        return f"{self.subject()} {'skipped' if self.outcome == 'skipped' else f'reported as {self.outcome}'}"
+        return f"{_subject(self)} {'skipped' if self.outcome == 'skipped' else f'reported as {self.outcome}'}"
 
 
-class CustomStepTimedOut(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+class CustomStepTimedOut(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A custom step did not finish by its deadline. `action` is what happens to the order."""
 
+    name: str
+    parcel: int
+    at: datetime
     action: TimeoutAction
 
     def summary(self) -> str:
         effect = {"hold": "waits", "cancel": "is cancelled", "continue": "continues"}[self.action]
-        return f"{self.subject()} timed out, and the order {effect}"
+        return f"{_subject(self)} timed out, and the order {effect}"
 
 
-class CustomStepWithdrawn(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+class CustomStepWithdrawn(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A started custom step no longer applies. Unless `cause` is `cancelled`, it starts again with a new key."""
 
+    name: str
+    parcel: int
+    at: datetime
     cause: WithdrawalCause
     needs_undo: bool
     by: str = ""
 
     def summary(self) -> str:
         cause = {"cancelled": "a cancellation", "changed": "a change of the order", "retried": "a retry"}[self.cause]
-        return f"{self.subject()} withdrawn because of {cause}"
+        return f"{_subject(self)} withdrawn because of {cause}"
 
 
-class CustomStepUndone(_StepEvent, frozen=True, kw_only=True, omit_defaults=True):
+class CustomStepUndone(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """The `undo` of a withdrawn custom step succeeded."""
 
+    name: str
+    parcel: int
+    at: datetime
+
     def summary(self) -> str:
-        return f"{self.subject()} undone"
+        return f"{_subject(self)} undone"
 
 
 RunEvent = (
@@ -117,3 +127,7 @@ RunEvent = (
     | CustomStepUndone
 )
 CustomStepEvent = CustomStepsPlanned | RunEvent
+
+
+def _subject(event: RunEvent) -> str:
+    return f"step {event.name}" + (f" of parcel {event.parcel}" if event.parcel else "")
