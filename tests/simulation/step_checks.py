@@ -28,7 +28,7 @@ class StepChecker:
         self._rows: list[Row] = []
         self._received: dict[str, StepOrder] = {}
         self._called: set[tuple[str, str]] = set()
-        self._running: list[tuple[str, Worker, int, int | None]] = []
+        self._running: list[tuple[str, Worker, int, int]] = []
 
     def check_commit(self, events: Sequence[RecordedEvent]) -> None:
         """Check that each recorded result follows a call, and that the changed orders can still progress."""
@@ -77,7 +77,8 @@ class StepChecker:
         for problem in self._call_problems(name, action, order, key):
             self._world.oracle.report(key, f"`{action}` {problem}")
         self._called.add((action, key))
-        call = (key, worker, worker.incarnation, worker.lease.current_epoch())
+        owner = worker.lease._current
+        call = (key, worker, worker.incarnation, owner.id if owner else 0)
         self._running.append(call)
         try:
             yield
@@ -93,13 +94,16 @@ class StepChecker:
         if action == "run" and ("undo", key) in self._called:
             yield "follows its undo"
         # A call ends with its process. One that outlasts the lease can overlap another, as the manual says.
-        if any(
-            k == key and w.alive and (w.incarnation, w.lease.current_epoch()) == (i, e) for k, w, i, e in self._running
-        ):
+        if any(other == key and self._holds_lease(*caller) for other, *caller in self._running):
             yield "overlaps another call"
         order = replace(order, results={step: data for step, data in order.results.items() if step != name})
         if order != (first := self._received.setdefault(key, order)):
             yield f"gets {order} with {order.results}, but an earlier call got {first} with {first.results}"
+
+    def _holds_lease(self, worker: "Worker", incarnation: int, lease_id: int) -> bool:
+        """Ask the database, because a blocked worker with a slow clock can believe that its lease is still valid."""
+        database, is_alive = self._world.database, worker.alive and worker.incarnation == incarnation
+        return is_alive and database.store._leases.get(lease_id, database.time()) > database.time()
 
     def final_findings(self) -> Iterator[tuple[str, str]]:
         evidence = Evidence({"events": self._rows})
