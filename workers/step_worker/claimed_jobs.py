@@ -73,11 +73,13 @@ class ClaimedJobs:
             if (job := self.held.pop(key, None)) is not None and (dependency := dependency_of(job)):
                 self.jobs_by_service[dependency] -= 1
 
-    def drop(self, order_id: str) -> list[Job]:
-        """Remove all state for an order and return its jobs."""
-        jobs = [job for key, job in self.held.items() if key.order_id == order_id]
+    def drop(self, order_id: str, inputs: Inputs) -> list[Job]:
+        """Remove and return the jobs of `inputs` and of the order's queued inputs.
+
+        A job whose call is still running stays, or another worker could start the job's successor during that call.
+        """
+        jobs = [*inputs.jobs(), *self.waiting.pop(order_id, Inputs()).jobs()]
         self.finish(job.key for job in jobs)
-        self.waiting.pop(order_id, None)
         self.conflicts.pop(order_id, None)
         return jobs
 

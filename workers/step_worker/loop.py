@@ -192,7 +192,7 @@ class WorkerLoop:
             case "appended":
                 self._on_committed(result)
             case "fenced":
-                self._drop_fenced_order(order_id)
+                self._drop_fenced_order(order_id, inputs)
             case _:
                 self._retry_conflict(order_id, inputs)
 
@@ -246,10 +246,10 @@ class WorkerLoop:
                 write = log.warning if is_unexpected(settled.error) else log.info
                 write("job will be retried", reason=settled.error, **context)
 
-    def _drop_fenced_order(self, order_id: str) -> None:
+    def _drop_fenced_order(self, order_id: str, inputs: Inputs) -> None:
         """Drop an order after a fencing failure, so that its remaining jobs are released for the new owner."""
         self.counters.fenced += 1
-        jobs = self.in_flight.drop(order_id)
+        jobs = self.in_flight.drop(order_id, inputs)
         log.warning("lost ownership of a job", order_id=order_id, runs=[str(job.key) for job in jobs])
         self.in_flight.needs_resync = True
 
@@ -276,7 +276,7 @@ class WorkerLoop:
             self.in_flight.needs_resync = True
             raise
         if append_result.outcome != "appended":
-            self._drop_fenced_order(order_id)
+            self._drop_fenced_order(order_id, inputs)
             return
         self.in_flight.conflicts.pop(order_id, None)
         self.in_flight.finish(disposition.key for disposition in request.settled)

@@ -50,11 +50,12 @@ def test_response_for_stale_claim_is_discarded(in_flight: ClaimedJobs, epoch: in
     assert "stranger" not in in_flight.waiting
 
 
-def test_drop_removes_all_jobs_of_order(in_flight: ClaimedJobs) -> None:
+def test_drop_removes_the_jobs_of_an_order_except_those_with_a_running_call(in_flight: ClaimedJobs) -> None:
     in_flight.hold(run("o1", Step.NOTIFY))
-    dropped = in_flight.drop("o1")
+    in_flight.hold(run("o1", Step.CUSTOM))
+    dropped = in_flight.drop("o1", Inputs(to_start=[run("o1", Step.NOTIFY)]))
     assert {tracked.key.step for tracked in dropped} == {Step.RISK, Step.NOTIFY}
-    assert {key.order_id for key in in_flight.held} == {"o2", "o3"}
+    assert set(in_flight.held) == {run("o1", Step.CUSTOM).key, run("o2").key, run("o3").key}
     assert list(in_flight.waiting) == ["o2", "o3"]
 
 
@@ -70,7 +71,7 @@ def test_jobs_are_counted_per_service(in_flight: ClaimedJobs) -> None:
     in_flight.begin([run("o1", Step.LABEL), run("o1", Step.ALLOCATE)])
     assert in_flight.jobs_by_service == {"risk": 3, "carrier": 1}
     in_flight.finish([run("o2").key, run("o2").key, run("stranger").key])
-    in_flight.drop("o1")
+    in_flight.drop("o1", Inputs())
     assert +in_flight.jobs_by_service == {"risk": 1}
     in_flight.clear()
     assert +in_flight.jobs_by_service == {}
