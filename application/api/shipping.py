@@ -30,7 +30,7 @@ def get_parcel(context: Context, *, order_id: Id, number: Number) -> Parcel:
 def list_parcels(
     context: Context, *, warehouse: Id | None = None, limit: Limit = 50, cursor: Cursor | None = None
 ) -> Page[Parcel]:
-    """List the parcels that staff have to pick, oldest first. Omits orders that are on hold or being cancelled."""
+    """List the parcels that wait to be picked, oldest first. Omits orders that are on hold or being cancelled."""
 
     def still_waiting(rows: Sequence[tuple[str, int, int]]) -> Iterator[Parcel]:
         orders = load_orders(context, [row[0] for row in rows], personal_data=False)

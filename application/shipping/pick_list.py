@@ -1,4 +1,4 @@
-"""Query the pick list: the parcels that the shop's staff have to ship, with contents, addresses and due times."""
+"""Query the pick list: the parcels that a warehouse has to ship, with contents, addresses and due times."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

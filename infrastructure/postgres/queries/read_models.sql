@@ -34,16 +34,16 @@ SELECT q.warehouse, q.sku, q.order_id, q.quantity
 FROM unnest(%(warehouses)b::text[], %(skus)b::text[], %(orders)b::text[]) AS k(warehouse, sku, order_id)
 JOIN stock_backorders_v1 q USING (warehouse, sku, order_id)
 
--- Parcels that the shop's staff have to pick or hand to the customer, oldest first.
+-- Parcels that await picking or shipment, oldest first, except those that a warehouse's own service ships.
 -- name: picking
 SELECT s.order_id, (p ->> 'number')::int, s.placed_position
 FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
 WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking' AND NOT s.cancelling AND s.holds = '{}'
   AND (p ? 'ready_for_pickup') = %(ready)s
-  AND (%(ready)s OR coalesce((
-      SELECT e.data ->> 'sender' FROM events e
+  AND (%(ready)s OR NOT EXISTS (
+      SELECT FROM events e
       WHERE e.stream = 'fulfillment-' || s.order_id || '+' || (p ->> 'number') AND e.version = 1
-  ), '') NOT IN ('service', 'service_pickup'))
+        AND e.data ->> 'own_service' = 'true' AND e.data ->> 'sender' = 'service'))
   AND (%(warehouse)s::text IS NULL OR p ->> 'warehouse' = %(warehouse)s)
   AND (s.placed_position, (p ->> 'number')::int) > (%(after)s, %(after_number)s)
 ORDER BY s.placed_position, 2
