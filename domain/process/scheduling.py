@@ -13,7 +13,7 @@ from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process import edits
 from orderwright.domain.process.capture_amounts import has_credit, parcel_value
-from orderwright.domain.process.custom_steps.progress import awaits_signal, blocks
+from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
@@ -73,7 +73,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     )
     if view.returns.by_number:
         jobs = jobs.union(_return_label_jobs(view))
-    if view.process.custom_steps.planned:
+    if view.process.custom_steps.planned and not are_all_done(view):
         jobs = _with_custom_steps(view, jobs)
     payment, recovery = view.payment, view.process.recovery
     if recovery.requested_at:
@@ -92,8 +92,9 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
 def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozenset[DesiredJob]:
     """Add the jobs of the custom steps. The order closes only after all of them, including their undos."""
     close = _job(view, Step.CLOSE)
-    custom = frozenset(custom_step_jobs(view, can_close=close in jobs))
-    return jobs - {close} | custom if custom or blocks(view, "close") else jobs
+    can_close = close in jobs
+    custom = frozenset(custom_step_jobs(view, can_close=can_close))
+    return jobs - {close} | custom if custom or (can_close and blocks(view, "close")) else jobs
 
 
 def _stays_queued_during_recovery(view: OrderView, key: JobKey) -> bool:
@@ -331,7 +332,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     order, payment = view.order, view.payment
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view) or _was_never_assessed(view)):
         yield _job(view, Step.RISK, 0, order.changes + 1)
-    elif _needs_reauthorization(view):
+    elif _needs_reauthorization(view) and not _step_delays_reauthorization(view):
         yield from _reauthorization_jobs(view)
     elif not order.to_plan():
         return
@@ -344,6 +345,11 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _allocation_jobs(view)
     else:
         yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
+
+
+def _step_delays_reauthorization(view: OrderView) -> bool:
+    """Return whether a step before `authorize` is unfinished. Goods that have shipped are charged regardless."""
+    return blocks(view, "authorize") and all(map(view.payment.is_paid, view.handed_over()))
 
 
 def _was_never_assessed(view: OrderView) -> bool:

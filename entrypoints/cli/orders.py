@@ -145,6 +145,7 @@ _SECTIONS = (
     ("LINES", "lines", ["number", "sku", "quantity", "amount", "name"]),
     ("EDITS", "edits", ["number", "status", "removed", "added", "second_payment", "reason"]),
     ("PARCELS", "parcels", ["number", "warehouse", "units", "state", "carrier", "tracking"]),
+    ("CUSTOM STEPS", "steps", ["name", "before", "parcel", "status", "started_at", "deadline", "reason"]),
     ("NOTES", "notes", ["at", "type", "by", "note"]),
     ("EVENTS", "events", ["position", "at", "stream", "type", "summary"]),
     ("PENDING JOBS", "runs", ["step", "part", "ordinal", "state", "attempts", "due_at", "last_error"]),
@@ -170,6 +171,7 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
             for line in order.lines
         ],
         "parcels": order.summary.parcel_details,
+        "steps": [asdict(step) for step in order.steps],
         "paid_at_checkout": order.paid_at_checkout,
         "unpaid": order.unpaid,
         "settled": [structs.asdict(part) for part in require_placed(order.view).settled],
@@ -222,7 +224,7 @@ def _event_row(event: "OrderEvent") -> dict[str, Any]:
 
 
 def _note_row(event: dict[str, Any]) -> dict[str, Any]:
-    return {"at": event["at"], "type": event["type"], "by": event["data"]["by"], "note": event["data"]["note"]}
+    return {"at": event["at"], "type": event["type"], "by": event["data"].get("by"), "note": event["data"]["note"]}
 
 
 @command(app, "timeline", data=True)

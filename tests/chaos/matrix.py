@@ -26,6 +26,7 @@ MODULES = (
     "picks_and_refunds",
     "returns",
     "edits",
+    "custom_steps",
     "services",
     "easypost",
     "projections",

@@ -6,7 +6,8 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.order import Order, ShippingPolicy
+from orderwright.domain.process.steps import departures
 from tests.checker.completion import every_order_ends_once
 from tests.checker.evidence import Evidence
 from tests.checker.mutable_evidence import MutableEvidence
@@ -103,6 +104,7 @@ def stocked():
         (charged, without("AssignmentExtended", "o1"), "K8 .* after it was closed: .*Captured"),
         (charged, without("AssignmentExtended", "o1"), "K12 ShipmentAccepted .* not in the plan"),
         (charged, changed("OutcomeCorrected", "o1", outcome="undelivered"), "K12 .* expected delivered"),
+        (charged, without("Voided", "o1"), "K7 AuthorizationStarted .* while authorized"),
         (taken_back, changed("ReturnRequested", "o1", unbilled=False), "K42 returned"),
         (taken_back, changed("ReturnSettled", "o1", resolution="replace"), "K42 unbilled: .* compensates"),
         (taken_back, without("SentAnyway", "o1+1"), "K42 unbilled: .* too many"),
@@ -120,6 +122,19 @@ def test_a_corruption_is_detected(stocked, history, corrupt, finding):
     run = MutableEvidence(stocked.evidence())
     corrupt(run)
     assert any(re.match(finding, text) for text in findings(stocked, run.evidence()))
+
+
+@pytest.mark.parametrize(
+    ("history", "owner", "name", "finding"),
+    [
+        (sent_after_cancellation, departures, "_deduct_unplanned", "K13 deducts 0"),
+        (completed_later, Order, "is_incomplete", "K41 is still picked"),
+    ],
+)
+def test_a_seeded_bug_is_detected(stocked, monkeypatch, history, owner, name, finding):
+    monkeypatch.setattr(owner, name, lambda *_: ())
+    history(stocked)
+    assert any(text.startswith(finding) for text in findings(stocked, stocked.evidence()))
 
 
 def test_schema_1_of_sent_anyway_deducts_no_stock(stocked):

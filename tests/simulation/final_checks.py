@@ -19,7 +19,7 @@ def check_final_state(
     yield from _check_submissions(oracle)
     yield from (("job queue", f"{row} is left") for row in work_left)
     for order_id, order in sorted(oracle.orders.items()):
-        blocked = any(step != "notify" for step, *_ in order.failed)
+        blocked = any(step not in ("notify", "custom", "undo") for step, *_ in order.failed)
         if order.placed is not None and not order.closed and not (may_wait and order.holds and not blocked):
             state = "held for " + ", ".join(sorted(order.holds)) if order.holds else "stuck"
             yield order_id, f"is open: {state}, dead: {sorted(order.failed)}"
@@ -130,6 +130,11 @@ def _check_stock(oracle: Oracle) -> Iterator[Finding]:
             if oracle.orders[order_id].closed:
                 yield stream, f"{order_id} is closed and still queued"
     shipped = sum(stock.shipped for stock in oracle.stocks.values())
-    left = sum(parcel.to_deduct for order in oracle.orders.values() for parcel in order.parcels.values())
+    left = sum(
+        parcel.to_deduct
+        for order in oracle.orders.values()
+        for parcel in order.parcels.values()
+        if not parcel.untracked
+    )
     if shipped != left:
         yield "stock", f"{shipped} units were shipped from stock, {left} are with the carrier"

@@ -181,6 +181,7 @@ def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
         passive_staff=False,
         edit_share=float("edit" in kinds),
         sender=mutation.sender,
+        own_services=False,
         one_capture="",
         prepaid_share=0.0,
         pending_share=0.0,

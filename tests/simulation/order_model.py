@@ -36,6 +36,7 @@ class Parcel:
     `surplus`: the units that left unplanned, and were not accepted as a shipment.
     `outdated`: the label was bought for other contents.
     `to_deduct`: how many units left, except those that a person was asked to write off.
+    `address`: the number of address changes before the label was requested.
     """
 
     units: dict[str, int] = field(default_factory=dict)
@@ -51,6 +52,10 @@ class Parcel:
     surplus: Counter[str] = field(default_factory=Counter)
     to_deduct: int = 0
     outdated: bool = False
+    own_service: bool = False
+    buys_label: bool = False
+    untracked: bool = False
+    address: int = 0
 
     def is_shipped(self) -> bool:
         """Return whether a handover to the carrier has been recorded."""
@@ -75,7 +80,9 @@ class Order:
     `collected`: the `captured` amounts, grouped by the parcel in each capture's idempotency key.
     `accepted`: parcels whose units left unplanned and were accepted as a shipment.
     `was_reduced`: a parcel has lost units that the order must still ship.
+    `address`: the number of address changes.
     `refunds`: refunds by number.
+    `refused_by`: the warehouses that the order must avoid.
     `refund_references`: the gateway's references for completed refunds.
     """
 
@@ -106,13 +113,15 @@ class Order:
     assigned: set[str] = field(default_factory=set)
     accepted: set[str] = field(default_factory=set)
     was_reduced: bool = False
+    address: int = 0
     cancelled: Counter[str] = field(default_factory=Counter)
     failed: dict[RunId, str] = field(default_factory=dict)
     succeeded: set[RunId] = field(default_factory=set)
     keys: set[str] = field(default_factory=set)
+    refused_by: set[str] = field(default_factory=set)
 
     def is_blocked(self) -> bool:
-        return any(run_id[0] not in ("notify", "refund") for run_id in self.failed)
+        return any(run_id[0] not in ("notify", "refund", "custom", "undo") for run_id in self.failed)
 
     def is_incomplete(self) -> bool:
         """Return whether a `ship-complete` order has lost units that no parcel contains yet."""
@@ -164,6 +173,12 @@ def _hold(order: Order, _: str, event: Any) -> None:
     order.holds.add(event.name or event.reason)
 
 
+def _address_changed(order: Order, _: str, __: Any) -> None:
+    require(not order.closed, "address changed after the close")
+    order.clear_failures("risk")
+    order.address += 1
+
+
 def _planned(order: Order, _: str, event: Any) -> None:
     if event.assignments or any(item.units.quantity for item in event.backorders) or not order.holds:
         order.require_active("planned")
@@ -171,6 +186,9 @@ def _planned(order: Order, _: str, event: Any) -> None:
     require(order.was_authorized, "planned without an authorization")
     order.clear_failures("allocate")
     order.assigned |= {item.fulfillment_id for item in event.assignments}
+    active = {parcel.warehouse for parcel in order.parcels.values() if parcel.state != "cancelled"}  # can be split
+    new = {item.warehouse for item in event.assignments} - active
+    require(not new & order.refused_by, "planned at a warehouse that refused the order")
     _set_backorders(order, event.backorders)
 
 
@@ -182,6 +200,8 @@ def _set_backorders(order: Order, backorders: Any) -> None:
 
 def _assignment_reduced(order: Order, _: str, event: Any) -> None:
     """Remove the parcel from the plan if no units are left in it."""
+    if event.excludes == "warehouse":
+        order.refused_by.add(order.parcels[event.fulfillment_id].warehouse)
     order.was_reduced = True
     if order.parcels[event.fulfillment_id].state == "cancelled":
         order.assigned.discard(event.fulfillment_id)
@@ -274,6 +294,8 @@ def _released_hold(order: Order, _: str, event: Any) -> None:
     require(name in order.holds, f"{name} released without a hold")
     require(not name.islower() or event.by in {name, "timer"}, f"{event.by} released the hold of {name}")
     order.holds.discard(name)
+    if event.reason == "NO_WAREHOUSE":
+        order.refused_by.clear()
 
 
 # --- the payment ---
@@ -425,7 +447,8 @@ def _refund_ended(expected: set[str], state: str) -> Callable[[Order, str, Any],
 def _created(order: Order, name: str, event: Any) -> None:
     require(name not in order.parcels, "created twice")
     require(name in order.assigned, "created without a plan")
-    parcel = order.parcels[name] = Parcel(warehouse=event.warehouse, state="created")
+    parcel = order.parcels[name] = Parcel(warehouse=event.warehouse, state="labeled" if event.buys_label else "created")
+    parcel.own_service, parcel.buys_label, parcel.untracked = event.own_service, event.buys_label, event.untracked
     for units in event.units:
         parcel.units[units.sku] = parcel.units.get(units.sku, 0) + units.quantity
 
@@ -443,6 +466,8 @@ def _call_started(states: str, action: str, *, compensating: bool = False) -> Ca
             require(not order.payment_unknown, f"{action} while the outcome of a payment is unknown")
             require(not order.is_incomplete(), f"{action} while the ship-complete order is missing units")
             require(not parcel.outdated, f"{action} with a label that was bought for other contents")
+            parcel.address = event.address if states == "created" or parcel.buys_label else parcel.address
+            require(parcel.address == order.address, f"{action} for a former address")
         require(
             not parcel.pending_key and parcel.state in states.split(),
             f"{action} while {parcel.state} {parcel.pending_key}",
@@ -472,9 +497,15 @@ def _call_finished(state: str = "") -> Callable[[Order, str, Any], None]:
 
 def _pick_cancel_started(order: Order, name: str, event: Any) -> None:
     has_surplus = any(parcel.surplus for parcel in order.parcels.values())
+    is_readdressed = order.parcels[name].address != order.address
     require(
-        order.holds or order.cancelling or order.edits.pending or has_surplus or order.is_incomplete(),
-        "pick cancelled without a hold, cancellation, edit, surplus or missing unit",
+        order.holds
+        or order.cancelling
+        or order.edits.pending
+        or has_surplus
+        or order.is_incomplete()
+        or is_readdressed,
+        "pick cancelled without a hold, cancellation, edit, surplus, missing unit or new address",
     )
     _call_started("picking", "pick cancelled", compensating=True)(order, name, event)
 
@@ -599,18 +630,20 @@ def _parcel_cancelled(order: Order, name: str, _: Any) -> None:
         f"cancelled while {parcel.state} {parcel.pending_key}",
     )
     order.clear_failures("label", "hand_over", "pick", "ship", "stand_down", part=_number(name))
-    parcel.label_refund_due = parcel.state != "created"
+    parcel.label_refund_due = parcel.state != "created" and not parcel.buys_label
     parcel.removed += Counter(parcel.units)
     parcel.state = "cancelled"
 
 
 def _label_settled(order: Order, name: str, event: Any) -> None:
+    if (parcel := order.parcels[name]).state == "labeled":
+        require(parcel.outdated or parcel.address != order.address, "label refunded although it is current")
+        _call_finished("created")(order, name, event)
+        parcel.tracking, parcel.outdated, parcel.label_refund_due = "", False, False
+        return
     _call_finished()(order, name, event)
     require(order.parcels[name].label_refund_due, "label refunded although no refund was due")
-    parcel = order.parcels[name]
     parcel.label_refund_due = False
-    if parcel.state == "labeled":
-        parcel.state, parcel.tracking, parcel.outdated = "created", "", False
 
 
 def _number(name: str) -> int:
@@ -644,6 +677,7 @@ def _require_placed(order: Order, _: str, __: Any) -> None:
 _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "OrderPlaced": _placed,
     "RiskAssessed": _require_placed,
+    "ShippingAddressChanged": _address_changed,
     "HoldPlaced": _hold,
     "HoldReleased": _released_hold,
     "FulfillmentPlanned": _planned,
@@ -712,4 +746,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "StepRetried": _retried,
     "StepDiscarded": _require_placed,
     "StepRestored": _require_placed,
+    "CustomStepsPlanned": _require_placed,  # `step_checks` checks these events
+    **{f"CustomStep{name}": _require_placed for name in ("Started", "Returned", "Signaled", "Withdrawn", "Undone")},
+    "CustomStepTimedOut": lambda order, _, __: order.clear_failures("expire"),
 }

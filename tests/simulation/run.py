@@ -79,7 +79,7 @@ class Run:
         world, scenario = self._world, self._world.scenario
         for process in (*world.workers, *world.relays):
             process.start()
-        for warehouse in world.warehouses:
+        for warehouse in world.warehouses[:2]:  # a supplier has no stock
             for sku in SKUS:
                 world.users.deliver(warehouse.id, sku, scenario.stock)
         for number in scenario.orders:
@@ -111,9 +111,10 @@ class Run:
         self._do_manual_work()
 
     def _do_manual_work(self) -> None:
-        """Handle dead letters, picks and refunds, and unless `passive_staff` is set, payments, holds and backorders."""
+        """Handle dead letters, steps, picks and refunds, and without `passive_staff`, payments, holds and backorders."""
         world = self._world
         world.operators.process_pending()
+        world.custom_steps.process_pending()
         world.packers.process_pending()
         world.finance.refund_closed_orders()
         if not world.scenario.passive_staff:
@@ -142,7 +143,7 @@ class Run:
         if world.scheduler.pending_work:
             return False
         held = not world.scenario.passive_staff and any(order.holds for order in world.oracle.orders.values())
-        return not (held or self._work_left())
+        return not (held or self._work_left() or any(world.custom_steps.checker.waits()))
 
     def _work_left(self) -> list[str]:
         """Describe the runs left in the job queue, except those whose dead letter is obsolete."""
@@ -156,6 +157,8 @@ class Run:
         for subject, description in check_final_state(
             world.oracle, world.services.records, self._work_left(), may_wait=world.scenario.passive_staff
         ):
+            world.oracle.report(subject, description)
+        for subject, description in world.custom_steps.checker.final_findings():
             world.oracle.report(subject, description)
 
     @contextmanager

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Literal
 
+from orderwright.domain.custom_steps.planned_step import PlannedStep
 from tests.simulation.seeded_random import seeded_rng
 
 MAX_RATES: Mapping[str, float] = {
@@ -88,6 +89,8 @@ class Scenario:
     `prepaid_share`: the share of orders charged at checkout. A manual resolution cannot record such a charge.
     `pending_share`: the share of operations that complete asynchronously.
     `refund_share`: the share of customers who request a refund after their order closes.
+    `own_services`: only the first warehouse uses `sender`. The second has its own service, and a third is a supplier.
+    `custom_steps`: the shop's own steps; see `step_scenarios`.
     """
 
     seed: int
@@ -109,6 +112,8 @@ class Scenario:
     prepaid_share: float
     pending_share: float
     refund_share: float
+    own_services: bool
+    custom_steps: tuple[PlannedStep, ...] = ()
 
     def kinds(self) -> list[str]:
         """Return the enabled fault kinds."""
@@ -140,6 +145,7 @@ def scenario_for(seed: int) -> Scenario:
         prepaid_share=rng.choice([0.0, 0.0, 0.4]) if window_s > SHORT_WINDOW_S else 0.0,
         pending_share=rng.choice([0.0, 0.0, 0.1, 0.4]),
         refund_share=rng.choice([0.0, 0.3, 1.0]),
+        own_services=rng.random() < 0.3,
     )
 
 

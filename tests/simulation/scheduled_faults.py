@@ -43,7 +43,8 @@ def _outage(name: str) -> Callable[["World", ScheduledFault], None]:
 
 
 def _service_outage(world: "World", fault: ScheduledFault) -> None:
-    service = SERVICES[int(fault.target * len(SERVICES))]
+    services = (*SERVICES, *(f"warehouse:{name}" for name in world.policy.warehouse_setups))
+    service = services[int(fault.target * len(services))]
     world.services.unavailable.add(service)
     world.scheduler.after(
         fault.duration_s, "plan", f"{service} is back", lambda: world.services.unavailable.discard(service)
@@ -93,4 +94,7 @@ _HANDLERS: dict[str, Callable[["World", ScheduledFault], None]] = {
     "bounce": lambda world, _: world.finance.bounce(),
     "retry dead letters": lambda world, _: world.operators.process_pending(),
     "second relay": _second_relay,
+    "step action": lambda world, fault: world.custom_steps.act(_target_order(world, fault)),
+    "address change": lambda world, fault: world.custom_steps.change_address(_target_order(world, fault)),
+    "step outage": _outage("custom_steps"),
 }

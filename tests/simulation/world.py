@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
 
@@ -10,7 +11,7 @@ from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
 from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import JobRow, Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
@@ -18,6 +19,7 @@ from tests.memory.breakers import MemoryBreakers
 from tests.memory.customer_keys import MemoryPersonKeys
 from tests.simulation.breaker_checks import BreakerChecker
 from tests.simulation.broker import Broker
+from tests.simulation.custom_steps import CustomSteps
 from tests.simulation.database import Database, Killed
 from tests.simulation.editors import Editors
 from tests.simulation.external_services import ExternalServices
@@ -35,6 +37,13 @@ from tests.simulation.users import Users
 T = TypeVar("T")
 
 WAREHOUSES = (Warehouse(id="north", countries=("NO",)), Warehouse(id="south", countries=("IT",)))
+SUPPLIER = Warehouse(id="supplier")
+OWN_SERVICES = {
+    "south": WarehouseSetup(sender="service", own_service=True),
+    "supplier": WarehouseSetup(
+        sender="service", own_service=True, buys_label=True, untracked=True, skus=frozenset({"cup", "tea"})
+    ),
+}
 
 
 class World:
@@ -49,11 +58,13 @@ class World:
             backorder_wait=timedelta(days=2),
             consolidation_window=timedelta(seconds=30 if scenario.seed % 3 == 0 else 0),
             sender=scenario.sender,
+            warehouse_setups=OWN_SERVICES if scenario.own_services else {},
             one_capture=scenario.one_capture == "in the settings",
             cancel_unpaid=scenario.seed % 2 == 0,
+            has_custom_steps=bool(scenario.custom_steps),
         )
         self.retry = RetryPolicy()
-        self.warehouses = WAREHOUSES
+        self.warehouses = (*WAREHOUSES, SUPPLIER) if scenario.own_services else WAREHOUSES
         self.failpoint_kills: Counter[str] = Counter()
         self.calls_made = 0
         self._current: list[Process] = []
@@ -80,7 +91,11 @@ class World:
         )
         self.services.report = self.oracle.report
         self.key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
-        self.ports = DecryptingGateway(self.services.ports(), self.key_store)
+        self.custom_steps = CustomSteps(self, seeded_rng(seed, "step outcomes"))
+        if self.scenario.custom_steps:
+            self.oracle.on_commit = self.custom_steps.checker.check_commit
+        gateways = replace(self.services.ports(), custom_steps=self.custom_steps.caller)
+        self.ports = DecryptingGateway(gateways, self.key_store)
 
     def _build_processes(self) -> None:
         seed = self.scenario.seed
@@ -114,6 +129,9 @@ class World:
             return action()
         finally:
             self._current.pop()
+
+    def current_process(self) -> Process:
+        return self._current[-1]
 
     def reach(self, point: str, key: str) -> None:
         """Handle a failpoint: possibly kill the current process or let other processes run."""

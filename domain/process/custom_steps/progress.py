@@ -1,17 +1,16 @@
 """Derive which custom steps an order still needs, which of them stop it, and which must be withdrawn."""
 
 from collections.abc import Iterator
-from typing import NamedTuple, get_args
+from typing import NamedTuple
 
 from orderwright.domain.custom_steps.events import WithdrawalCause
-from orderwright.domain.custom_steps.planned_step import PlannedStep, Point
+from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep, Point
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, subtract_units
 
-POINTS: tuple[Point, ...] = get_args(Point)
 _ORDINALS_PER_RUN = 1_000
 
 
@@ -61,13 +60,24 @@ def step_key(view: OrderView, task: Task) -> str:
 
 def blocks(view: OrderView, point: Point, parcel: int = 0) -> bool:
     """Return whether a step at this point or an earlier one is unfinished. Without `parcel`, all parcels count."""
-    if not view.process.custom_steps.planned:
+    if not view.process.custom_steps.planned or are_all_done(view):
         return False
     points = POINTS[: POINTS.index(point) + 1]
     return any(
         task.step.before in points and (not parcel or task.parcel in {0, parcel}) and not is_finished(view, task)
         for task in tasks(view)
     )
+
+
+def are_all_done(view: OrderView) -> bool:
+    """Return True in the common case that every step is done and the order is unchanged. This only saves CPU time."""
+    order, steps = view.order, view.process.custom_steps
+    if order.cancel_reasons or order.edits or len(steps.runs) != len(steps.planned):
+        return False
+    for (_, parcel), run in steps.runs.items():
+        if parcel or run.status != "done" or run.calling or not run.started or run.started.address != order.address:
+            return False
+    return True
 
 
 def is_finished(view: OrderView, task: Task) -> bool:
@@ -104,7 +114,7 @@ def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
         return view.fulfillments[parcel].units
     lines = view.order.placed.lines if view.order.placed else ()
     ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
-    return subtract_units(ordered, view.order.cancelled)
+    return subtract_units(ordered, view.order.cancelled) if view.order.cancelled else tuple(ordered)
 
 
 def unrepeatable_step(view: OrderView) -> str:

@@ -3,8 +3,15 @@
 import re
 from collections.abc import Mapping
 
-from orderwright.application.queries.display_formatting import SERVICES, STEPS, format_duration, spaced
+from orderwright.application.queries.display_formatting import (
+    SERVICES,
+    STEPS,
+    describe_service,
+    format_duration,
+    spaced,
+)
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.job_descriptions import describe_job
 from orderwright.domain.process.ordinals import Template, parse_email
 
 __all__ = [
@@ -19,11 +26,15 @@ __all__ = [
     "SERVICES",
     "STAGES",
     "STEPS",
+    "STEP_ACTIONS",
+    "STEP_POINTS",
+    "STEP_TONES",
     "TONES",
     "decode_id",
+    "describe_job",
+    "describe_service",
     "email_description",
     "format_duration",
-    "job_subject",
     "sentence",
     "spaced",
     "status",
@@ -103,6 +114,27 @@ RETURN_ACTIONS: Mapping[str, Mapping[str, str]] = {
     "label": {"buy_return_label": "Buy label"},
 }
 """Button titles by route name, for each problem in the key of a needs-attention item, such as `return-1-received`."""
+STEP_POINTS: Mapping[str, str] = {
+    "authorize": "the payment authorization",
+    "allocate": "stock allocation",
+    "dispatch": "dispatch",
+    "close": "the order closes",
+}
+STEP_TONES: Mapping[str, str] = {
+    "done": "success",
+    "undoing": "warning",
+    **dict.fromkeys(("running", "waiting"), "info"),
+    **dict.fromkeys(("refused", "timed_out"), "danger"),
+}
+STEP_ACTIONS: Mapping[str, Mapping[str, str]] = {
+    "undoing": {"skip_step": "Skip undo"},
+    **{name: {"complete_step": "Complete", "skip_step": "Skip"} for name in ("planned", "running", "waiting")},
+    **{
+        name: {"retry_step": "Run again", "complete_step": "Complete", "skip_step": "Skip"}
+        for name in ("refused", "timed_out")
+    },
+}
+"""Button titles by route name, for each status of an unfinished custom step."""
 BREAKERS: Mapping[str, str] = {
     "closed": "closed: calls allowed",
     "open": "open: calls blocked",
@@ -135,6 +167,8 @@ _EVENTS = {
     "DeliveryWithdrawn": "Delivery outcome withdrawn",
     "EditRefused": "Edit not applied",
     "UnitsAdded": "Units added to the parcel",
+    "CustomStepReturned": "Custom step call ended",
+    "CustomStepSignaled": "Custom step outcome reported",
     "RefundPromised": "Refund approved",
     "RefundBounced": "Refund failed",
 }
@@ -151,12 +185,6 @@ def email_description(part: int, ordinal: int) -> str:
     if return_email:
         return f"{status(return_email.name)} (return {number})"
     return _EMAILS.get(template, "payment failure notice").format(parcel=part)
-
-
-def job_subject(step: str, part: int) -> str:
-    """Return what a job's `part` identifies, such as "parcel 2", or "" for the whole order."""
-    noun = {"return_label": "return", "surcharge": "edit"}.get(step, "parcel")
-    return f"{noun} {part}" if part and step not in {"cancel", "void"} else ""
 
 
 def sentence(name: str) -> str:

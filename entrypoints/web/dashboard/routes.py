@@ -3,6 +3,7 @@
 from werkzeug.routing import BaseConverter, Map, Rule
 
 from orderwright.entrypoints.web.dashboard import (
+    custom_steps,
     dead_letters,
     needs_attention,
     order_edit,
@@ -32,6 +33,7 @@ ROUTES = (
     *order_edit.ROUTES,
     *shipping.ROUTES,
     *returns.ROUTES,
+    *custom_steps.ROUTES,
     *dead_letters.ROUTES,
     *pipeline_overview.ROUTES,
     *stock.ROUTES,
