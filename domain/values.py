@@ -57,6 +57,7 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     the order-level discount.
 
     `weight_g` is the weight of all units. A `digital` line is not shipped. `line_id` is the shop's own ID of the line.
+    If the line is a component of a bundle, `bundle` is the number of the bundle's line.
     """
 
     number: int
@@ -70,6 +71,7 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     weight_g: int = 0
     digital: bool = False
     line_id: str = ""
+    bundle: int = 0
 
 
 class Units(Struct, frozen=True, kw_only=True, gc=False):
@@ -113,3 +115,14 @@ def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Un
         if item.quantity > taken:
             remaining.append(replace(item, quantity=item.quantity - taken))
     return tuple(remaining)
+
+
+def spread(amount: int, weights: Sequence[int]) -> list[int]:
+    """Split the amount by weight using the largest remainder method. No deduction exceeds its weight."""
+    total_weight, sign = sum(weights), -1 if amount < 0 else 1
+    if not amount:
+        return [0] * len(weights)
+    parts = [divmod(abs(amount) * weight, total_weight) for weight in weights]
+    remainder = abs(amount) - sum([part for part, _ in parts])
+    rounded_up = set(sorted(range(len(parts)), key=lambda index: -parts[index][1])[:remainder])
+    return [sign * (part + (index in rounded_up)) for index, (part, _) in enumerate(parts)]

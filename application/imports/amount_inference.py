@@ -10,10 +10,9 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
-from orderwright.application.submission.totals import spread
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, spread
 
 _NEGLIGIBLE_BALANCE = 5  # minor units
 

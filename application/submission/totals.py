@@ -4,11 +4,12 @@ After this distribution, the line amounts plus shipping and fees equal the order
 part of an order therefore causes no rounding errors.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.application.submission.validation_errors import FieldError
+from orderwright.domain.values import spread
 
 _MAX_DISPLAYED_AMOUNT = 10**12
 """Larger amounts are omitted from errors, because they could be card numbers."""
@@ -69,14 +70,3 @@ def prorate_tax_and_discount(order: OrderSubmission) -> Shares:
     lines_share = max(extra - order.shipping_tax, -sum(amounts)) if any(amounts) else 0
     shipping_share = max(extra - lines_share, -order.shipping)
     return Shares(spread(lines_share, amounts), shipping_share, spread(extra - lines_share - shipping_share, fees))
-
-
-def spread(amount: int, weights: Sequence[int]) -> list[int]:
-    """Split the amount by weight using the largest remainder method. No deduction exceeds its weight."""
-    total_weight, sign = sum(weights), -1 if amount < 0 else 1
-    if not amount:
-        return [0] * len(weights)
-    parts = [divmod(abs(amount) * weight, total_weight) for weight in weights]
-    remainder = abs(amount) - sum([part for part, _ in parts])
-    rounded_up = set(sorted(range(len(parts)), key=lambda index: -parts[index][1])[:remainder])
-    return [sign * (part + (index in rounded_up)) for index, (part, _) in enumerate(parts)]

@@ -10,6 +10,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from orderwright.domain.bundles import BundleLine
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count, format_origin, format_time, format_units
 from orderwright.domain.id_encoding import decode_id
@@ -114,9 +115,12 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
     for the order. `pickup_at` is the warehouse at which the customer collects the order. `shop`, `shop_order_id` and
     `shop_order_number` identify an imported order in the shop that it came from.
+
+    `lines` holds what is allocated and shipped. A submitted line that names a bundle is in `bundles` instead and keeps
+    its number. Its components are in `lines`, numbered after the last submitted line.
     """
 
-    SCHEMA = 5
+    SCHEMA = 6
 
     order_id: str
     customer: str
@@ -145,6 +149,19 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     shop: str = ""
     shop_order_id: str = ""
     shop_order_number: str = ""
+    bundles: tuple[BundleLine, ...] = ()
+
+    def ordered_lines(self) -> tuple[OrderLine, ...]:
+        """Return the lines as the customer ordered them: with bundles instead of their components."""
+        if not self.bundles:
+            return self.lines
+        bundles = {bundle.line.number: bundle.line for bundle in self.bundles}
+        ordinary = [line for line in self.lines if line.bundle not in bundles]
+        return tuple(sorted([*ordinary, *bundles.values()], key=lambda line: line.number))
+
+    def lines_by_number(self) -> dict[int, OrderLine]:
+        """Return every line: ordinary lines, components and bundles."""
+        return {line.number: line for line in (*self.lines, *[bundle.line for bundle in self.bundles])}
 
     def round_down(self, amount: int) -> int:
         """Round a running total down to an amount that the gateway accepts."""
@@ -169,8 +186,9 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         return sum([part.amount for part in self.settled]) if self.settled else 0
 
     def summary(self) -> str:
-        units = sum(line.quantity for line in self.lines)
-        size = f"{format_count(len(self.lines), 'line')}, {format_count(units, 'unit')}"
+        lines = self.ordered_lines()
+        units = sum(line.quantity for line in lines)
+        size = f"{format_count(len(lines), 'line')}, {format_count(units, 'unit')}"
         destination = "for store pickup" if self.service is Service.PICK_UP else f"to {self.country}"
         return f"{size}, {format_money(self.total)} {destination}, {self.policy}"
 

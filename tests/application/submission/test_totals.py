@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.submission import Refusal, parse_order, to_placed
-from orderwright.application.submission.totals import spread
 from orderwright.domain import order as orders
 from orderwright.domain.order import Order, OrderPlaced, PlaceOrder
+from orderwright.domain.values import spread
 from tests.application.submission.samples import NOW
 from tests.corpus import document, encoded
 

@@ -1,0 +1,169 @@
+"""Bundles: products that are sold under one SKU and shipped as their components.
+
+An order stores a bundle twice. `OrderPlaced.bundles` has the line as the shop submitted it, and `OrderPlaced.lines` has
+one line per component. Stock, parcels, payments and returns use only the component lines. The functions here convert
+between the two, and keep each set of units that ships a whole number of bundles.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+
+from msgspec import Struct
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.values import OrderLine, Units, add_units, by_line, spread, subtract_units
+
+
+class Component(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """One product in a bundle. `quantity` is the number of its units in one bundle.
+
+    The bundle's price is split in proportion to `price_weight` times `quantity`.
+    """
+
+    sku: str
+    quantity: int
+    price_weight: int = 1
+    name: str = ""
+
+
+Recipe = tuple[Component, ...]
+Recipes = Mapping[str, Recipe]
+"""Recipes by the encoded SKU of their bundle."""
+
+
+class BundleLine(Struct, frozen=True, kw_only=True, gc=False):
+    """A bundle as it was ordered, with the recipe that applied. Its component lines are numbered from `first`."""
+
+    line: OrderLine
+    components: tuple[Component, ...]
+    first: int
+
+    def numbers(self) -> range:
+        """Return the numbers of the component lines."""
+        return range(self.first, self.first + len(self.components))
+
+    def units(self, count: int) -> tuple[Units, ...]:
+        """Return the component units of `count` bundles."""
+        parts = enumerate(self.components, self.first) if count else ()
+        return tuple([Units(line=number, sku=part.sku, quantity=part.quantity * count) for number, part in parts])
+
+    def whole_in(self, quantities: Mapping[int, int]) -> int:
+        """Return how many complete bundles these quantities by line number contain."""
+        return min(quantities.get(item.line, 0) // item.quantity for item in self.units(1))
+
+    def needed_for(self, quantities: Mapping[int, int]) -> int:
+        """Return the fewest bundles that contain these quantities by line number."""
+        return max(-(-quantities.get(item.line, 0) // item.quantity) for item in self.units(1))
+
+
+def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tuple[OrderLine, ...]]:
+    """Split a priced line into one line per component, numbered from `first`.
+
+    The amount, tax, discount, share and weight each add up to the line's. The components of any number of bundles also
+    cost exactly what that many units of the line would cost.
+    """
+    weights, count = [part.price_weight * part.quantity for part in recipe], line.quantity
+    amounts = _split_per_bundle(line.amount, count, weights)
+    shares = spread(line.share, amounts if line.amount else weights)
+    submitted = [amount - share for amount, share in zip(amounts, shares, strict=True)]
+    taxes = spread(line.tax, submitted if line.amount > line.share else weights)
+    discounts = spread(line.discount, weights)
+    grams = _split_per_bundle(line.weight_g, count, [part.quantity for part in recipe])
+    lines = [
+        OrderLine(
+            number=first + index,
+            sku=part.sku,
+            quantity=part.quantity * count,
+            amount=amounts[index],
+            name=part.name,
+            tax=taxes[index],
+            discount=discounts[index],
+            share=shares[index],
+            weight_g=grams[index],
+            digital=line.digital,
+            bundle=line.number,
+        )
+        for index, part in enumerate(recipe)
+    ]
+    return BundleLine(line=line, components=recipe, first=first), tuple(lines)
+
+
+def expand_lines(
+    lines: Sequence[OrderLine], recipes: Recipes, first: int
+) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
+    """Expand every line whose SKU has a recipe. Return the values for `OrderPlaced.lines` and `OrderPlaced.bundles`."""
+    ordinary, components, bundles = [], list[OrderLine](), []
+    for line in lines:
+        if recipe := recipes.get(line.sku):
+            bundle, parts = expand(line, recipe, first + len(components))
+            bundles.append(bundle)
+            components += parts
+        else:
+            ordinary.append(line)
+    return (*ordinary, *components), tuple(bundles)
+
+
+def component_units(bundles: Sequence[BundleLine], lines: Iterable[tuple[int, int]]) -> tuple[Units, ...]:
+    """Convert (line, quantity) pairs to units, with one entry per line. A bundle's line stands for its components.
+
+    Other lines are passed on unchecked and without a SKU, which the rule that receives them fills in.
+    """
+    by_number = {bundle.line.number: bundle for bundle in bundles}
+    units: list[Units] = []
+    for number, quantity in lines:
+        bundle = by_number.get(number)
+        units += bundle.units(quantity) if bundle else [Units(line=number, sku="", quantity=quantity)]
+    return add_units((), units)
+
+
+def as_ordered(bundles: Sequence[BundleLine], units: Sequence[Units]) -> tuple[Units, ...]:
+    """Replace the components of complete bundles with units of the bundles' lines. Other components remain."""
+    if not bundles:
+        return tuple(units)
+    quantities = by_line(units)
+    counts = [(bundle, count) for bundle in bundles if (count := bundle.whole_in(quantities))]
+    rest = subtract_units(units, [item for bundle, count in counts for item in bundle.units(count)])
+    whole = [Units(line=bundle.line.number, sku=bundle.line.sku, quantity=count) for bundle, count in counts]
+    return add_units((), [*rest, *whole])
+
+
+def loose_components(bundles: Sequence[BundleLine], units: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the components in `units` that do not form a complete bundle."""
+    numbers = {number for bundle in bundles for number in bundle.numbers()}
+    return tuple([item for item in as_ordered(bundles, units) if item.line in numbers])
+
+
+def rest_of_bundles(bundles: Sequence[BundleLine], units: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the components that `units` lack to form complete bundles."""
+    quantities = by_line(units)
+    return subtract_units([item for bundle in bundles for item in bundle.units(bundle.needed_for(quantities))], units)
+
+
+def require_whole(bundles: Sequence[BundleLine], units: Sequence[Units], advice: str = "") -> None:
+    """Raise `CommandRefused` if the units contain a part of a bundle."""
+    if loose := loose_components(bundles, units):
+        line = next(bundle.line for bundle in bundles if loose[0].line in bundle.numbers())
+        raise CommandRefused(
+            f"line {loose[0].line} is a component of the bundle {decode_id(line.sku)}, which ships only as a whole; "
+            f"name the bundle's line {line.number} instead{advice}",
+            field="lines",
+        )
+
+
+def require_within(
+    bundles: Sequence[BundleLine], lines: Iterable[tuple[int, int]], limit: Counter[int], action: str
+) -> None:
+    """Raise `CommandRefused` if a pair names more bundles than `limit` contains. The error names the bundle's line."""
+    requested = dict(lines)
+    for bundle in bundles:
+        if requested.get(bundle.line.number, 0) > (whole := bundle.whole_in(limit)):
+            raise CommandRefused(f"line {bundle.line.number} has {whole} complete bundle(s) {action}", field="lines")
+
+
+def _split_per_bundle(total: int, count: int, weights: Sequence[int]) -> list[int]:
+    """Split the total of `count` bundles. One component gets all of the remainder, so only one is ever rounded."""
+    each, remainder = divmod(total, count)
+    parts = [part * count for part in spread(each, weights)]
+    parts[weights.index(max(weights))] += remainder
+    return parts
