@@ -8,11 +8,15 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, ClassVar, TypeVar
 
+from msgspec.structs import replace
+
 from orderwright.application.commands.result import Effect, Status
+from orderwright.application.commands.validation import Lines
 from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
+from orderwright.domain.bundles import Recipe, as_ordered, component_units, require_within
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
@@ -30,6 +34,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
     dry_run: bool
     linked: Mapping[str, OrderView] = {}
     """The orders that `OrderCommand.linked_orders` named, by ID. An order that does not exist has an empty view."""
+    recipes: Mapping[str, Recipe] = {}
+    """The current recipes of the bundles among `OrderCommand.new_skus`."""
     history: Sequence[RecordedEvent] = ()
     """The order's events, for comparing a repeated request with details that the order's state does not keep."""
 
@@ -107,6 +113,10 @@ class OrderCommand(ABC):
         """Return the IDs of other orders that `decide` reads, changes or creates in the same transaction."""
         return set()
 
+    def new_skus(self, _view: OrderView, /) -> set[str]:
+        """Return the encoded SKUs that `decide` puts on new lines, and therefore needs the recipes of."""
+        return set()
+
     @abstractmethod
     def decide(self, view: OrderView, context: CommandContext, /) -> Changes:
         """Return the events to append. Called again after a version conflict.
@@ -179,9 +189,19 @@ def check_warehouse(warehouse: str, field: str = "warehouse") -> None:
 
 
 def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
-    """Return the units with their SKUs as the shop spells them, in line order."""
-    return tuple(
-        Units(line=line.number, sku=id_encoding.decode_id(line.sku), quantity=quantities[line.number])
-        for line in require_placed(view).lines
-        if quantities[line.number]
-    )
+    """Return the units with their SKUs as the shop spells them, in line order. Complete bundles count as such."""
+    placed = require_placed(view)
+    units = [
+        Units(line=n.number, sku=n.sku, quantity=quantities[n.number]) for n in placed.lines if quantities[n.number]
+    ]
+    return tuple(replace(item, sku=id_encoding.decode_id(item.sku)) for item in as_ordered(placed.bundles, units))
+
+
+def as_units(view: OrderView, lines: Lines | None) -> tuple[Units, ...]:
+    """Convert checked lines for the domain, which fills in the SKUs. A bundle's line stands for its components."""
+    return component_units(require_placed(view).bundles, dict(lines or ()).items())
+
+
+def require_bundles(view: OrderView, lines: Lines | None, limit: Counter[int], state: str) -> None:
+    """Refuse too many bundles. The rules would name a component's line instead of the one that the caller gave."""
+    require_within(require_placed(view).bundles, dict(lines or ()).items(), limit, state)

@@ -7,9 +7,15 @@ from datetime import datetime, timedelta
 import msgspec
 
 from orderwright.application.commands import money_effects
-from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.command import (
+    CommandContext,
+    OrderCommand,
+    Transition,
+    as_units,
+    with_skus,
+)
 from orderwright.application.commands.result import Effect, Status, TooLate
-from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of
+from orderwright.application.commands.validation import Lines, checked_lines, one_of
 from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain import order as orders
@@ -59,7 +65,7 @@ class CancelOrder(OrderCommand):
             by=context.actor,
             at=context.now,
             handed_over=view.handed_over(),
-            units=as_units(self.lines),
+            units=as_units(view, self.lines),
         )
         try:
             return on_order(view, request)
@@ -98,7 +104,7 @@ class CancelOrder(OrderCommand):
 
     def _requested(self, view: OrderView) -> Counter[int]:
         if self.lines:
-            return by_line(as_units(self.lines))
+            return by_line(as_units(view, self.lines))
         return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 

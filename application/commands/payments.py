@@ -4,9 +4,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.command import (
+    CommandContext,
+    OrderCommand,
+    Transition,
+    as_units,
+    require_bundles,
+    with_skus,
+)
 from orderwright.application.commands.result import Effect
-from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -69,9 +76,10 @@ class RefundOrder(OrderCommand):
         }
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund")
         return refunds.approve_refund(
             view,
-            lines=list(dict(self.lines or ()).items()),
+            lines=list(by_line(as_units(view, self.lines)).items()),
             amount=self.amount,
             shipping=self.shipping,
             reason=self.reason,
@@ -92,7 +100,9 @@ class RefundOrder(OrderCommand):
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         gateway, outside = earlier.find(payments.RefundPromised), earlier.find(OutsideRefundApproved)
         refund = (gateway or outside)[0]
-        if by_line(refund.units) != by_line(as_units(self.lines)) or bool(refund.shipping) != bool(self.shipping):
+        if by_line(refund.units) != by_line(as_units(earlier.before, self.lines)) or bool(refund.shipping) != bool(
+            self.shipping
+        ):
             return False
         if self.lines or self.shipping:
             return self.amount is None

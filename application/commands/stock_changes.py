@@ -112,11 +112,14 @@ class StockLoss:
     def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append and return a request per affected order and one for the stock. An error leaves nothing written."""
         unlocked = cache.book([self._stream])
-        locked, version = _order_ids(self._plan(unlocked[self._stream]).parcels()), unlocked.version(self._stream)
+        plan, version = self._plan(unlocked[self._stream]), unlocked.version(self._stream)
+        locked, streams = _order_ids(plan.parcels()), self._streams(plan)
+        if len(streams) > 1:
+            cache.read(streams)
         with self._store.transaction() as transaction:
-            book = cache.locked_book(transaction, [self._stream], extra_locks=[f"command {meta.command_id}", *locked])
+            book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
             plan = self._plan(book[self._stream])
-            if not set(_order_ids(plan.parcels())) <= set(locked):
+            if not set(_order_ids(plan.parcels())) <= set(locked) or not set(self._streams(plan)) <= set(streams):
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
             booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost))
             check(booking)
@@ -141,6 +144,15 @@ class StockLoss:
             )
         return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, progress, lost))
 
+    def _streams(self, plan: _LossPlan) -> list[str]:
+        """Return the stream of the loss, and those of the other components of the bundles that become incomplete."""
+        warehouse, sku = warehouse_and_sku(self._stream)
+        skus = {sku}
+        for name, quantity in plan.lost.items():
+            order_id, number = split_fulfillment_id(name)
+            skus |= {units.sku for units in losses.units_to_remove(self._views[order_id], number, sku, quantity)[1]}
+        return sorted(stock_stream(warehouse, name) for name in skus)
+
     def _progress(self, parcels: Sequence[str]) -> dict[str, losses.Progress]:
         if unread := [order_id for order_id in _order_ids(parcels) if order_id not in self._views]:
             self._views |= {view.order_id: view for view in read_views(self._store, unread)}
@@ -154,13 +166,16 @@ class StockLoss:
         requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
         events = [(self._stream, event) for event in stocks.decide(self._adjust, book[self._stream])]
-        stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta)
+        book.apply(self._stream, [event for _, event in events])
+        waiting = book.newly_fillable_orders(0) if len(self._streams(plan)) > 1 else ()  # for the released components
+        stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta, due_now=waiting)
         return [*(request for request in requests if request.events), stock]
 
     def _order_request(
         self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
     ) -> AppendRequest:
-        version, (_, sku) = book.version(self._stream), warehouse_and_sku(self._stream)
+        streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
+        versions, (_, sku) = {stream: book.version(stream) for stream in streams}, warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
         changes: Changes = ()
         for name in parcels:
@@ -170,7 +185,7 @@ class StockLoss:
             if name == plan.missed:
                 changes += losses.question_count(after(view, changes), number, sku, self._adjust, context)
         meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)
-        return request_for(Transition.of(view, changes), self._policy, meta, {self._stream: version})
+        return request_for(Transition.of(view, changes), self._policy, meta, versions)
 
 
 def _order_ids(parcels: Iterable[str]) -> list[str]:

@@ -7,7 +7,6 @@ from typing import TypeVar
 
 from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.values import Units
 
 E = TypeVar("E", bound=StrEnum)
 
@@ -48,8 +47,3 @@ def checked_lines(lines: Lines | None) -> Lines | None:
     for line, quantity in pairs:
         total[positive(line, "lines")] += quantity
     return tuple(sorted(total.items()))
-
-
-def as_units(lines: Lines | None) -> tuple[Units, ...]:
-    """Convert checked lines for the domain, which fills in the SKUs."""
-    return tuple(Units(line=line, sku="", quantity=quantity) for line, quantity in dict(lines or ()).items())

@@ -10,11 +10,13 @@ from orderwright.application.commands.command import (
     CommandContext,
     OrderCommand,
     Transition,
+    as_units,
     check_warehouse,
+    require_bundles,
     with_skus,
 )
 from orderwright.application.commands.result import Effect
-from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.returns.settlement import SettlingCommand, require_address
 from orderwright.application.submission import parse_note
 from orderwright.domain import returns
@@ -66,6 +68,7 @@ class CreateReturn(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number, quantities, window = view.returns.next_number(), self._quantities(view), context.policy.return_window
+        require_bundles(view, self.lines, self._available(view), "that can be returned")
         unbilled = self._is_unbilled(view)
         late = quantities - (quantities if unbilled else eligibility.units_within_window(view, window, context.now))
         requested = returns.ReturnRequested(
@@ -109,13 +112,13 @@ class CreateReturn(OrderCommand):
         return same_units and same_details and options == (self.approve, self.label)
 
     def _quantities(self, view: OrderView) -> Counter[int]:
-        return by_line(as_units(self.lines)) or self._available(view)
+        return by_line(as_units(view, self.lines)) or self._available(view)
 
     def _available(self, view: OrderView) -> Counter[int]:
         return eligibility.unbilled_units(view) if self._is_unbilled(view) else eligibility.returnable_units(view)
 
     def _is_unbilled(self, view: OrderView) -> bool:
-        lines, returnable = by_line(as_units(self.lines)), eligibility.returnable_units(view)
+        lines, returnable = by_line(as_units(view, self.lines)), eligibility.returnable_units(view)
         return self.unbilled or bool(eligibility.unbilled_units(view) and not (lines or returnable) & returnable)
 
 
@@ -291,7 +294,7 @@ class ReceiveReturn(SettlingCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         restocked, written_off = self._split(view)
-        if excess := by_line(as_units(self.damaged)) - by_line(written_off):
+        if excess := by_line(as_units(view, self.damaged)) - by_line(written_off):
             raise CommandRefused(
                 f"order line {min(excess)} has more damaged units than units received; include the damaged units "
                 "in the received quantity",
@@ -337,6 +340,6 @@ class ReceiveReturn(SettlingCommand):
 
     def _split(self, view: OrderView) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
         """Return the units to restock and the units to write off."""
-        arrived = by_line(as_units(self.lines)) or view.returns.require(self.number).outstanding()
-        sellable = arrived - by_line(as_units(self.damaged)) if self.restock else Counter[int]()
+        arrived = by_line(as_units(view, self.lines)) or view.returns.require(self.number).outstanding()
+        sellable = arrived - by_line(as_units(view, self.damaged)) if self.restock else Counter[int]()
         return eligibility.units_of(view, sellable), eligibility.units_of(view, arrived - sellable)

@@ -3,8 +3,8 @@
 from collections import Counter
 from dataclasses import dataclass
 
-from orderwright.application.commands.command import CommandContext, Transition
-from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.commands.command import CommandContext, Transition, as_units, require_bundles
+from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import returns
@@ -65,6 +65,7 @@ class ResolveParcel(SettlingCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number, problem = self._parcel(view), self._problem(view)
         available = eligibility.require_claimable_units(view, number)
+        require_bundles(view, self.lines, available, f"left to refund or reship in parcel {number}")
         if self.restock and problem is ParcelProblem.LOST:
             raise CommandRefused(
                 "lost goods cannot be restocked; repeat the request without the restock option. If the goods "
@@ -137,7 +138,7 @@ class ResolveParcel(SettlingCommand):
         return created.warehouse if created else ""
 
     def _quantities(self, view: OrderView) -> Counter[int]:
-        return by_line(as_units(self.lines)) or eligibility.claimable_units(view, self._parcel(view))
+        return by_line(as_units(view, self.lines)) or eligibility.claimable_units(view, self._parcel(view))
 
 
 @dataclass(frozen=True, kw_only=True)

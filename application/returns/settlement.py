@@ -61,6 +61,10 @@ class SettlingCommand(OrderCommand):
         new = {self._replacement_id(view, self._number(view))} if self.resolution is Resolution.REPLACE else set()
         return {view.paid_order_id(), *new} - {view.order_id}
 
+    def new_skus(self, view: OrderView) -> set[str]:
+        own = {line.sku for line in require_placed(view).lines}
+        return own | set(self._encoded_skus().values()) if self.resolution is Resolution.REPLACE else set()
+
     def effect(self, change: Transition) -> Effect:
         settled, received = change.find(ReturnSettled), change.find(ReturnReceived)
         units = settled[0].units if settled else received[0].restocked + received[0].written_off
@@ -128,12 +132,13 @@ class SettlingCommand(OrderCommand):
         if settled.replacement_id != self._replacement_id(view, settled.number):
             return False
         order = context.linked[settled.replacement_id]
-        placed, skus = require_placed(order), {units.line: units.sku for units in settled.units} | self._encoded_skus()
+        placed, skus = require_placed(order), self._encoded_skus()
+        lines, before = placed.lines_by_number(), require_placed(view).lines_by_number()
+        expected = {number: line.sku for number, line in before.items() if number in lines} | skus
         first_person = (*order.order.former_people, placed.person)[0]
         person = context.key_store.decrypt_person(first_person) if self.address and context.key_store else None
-        return {line.number: line.sku for line in placed.lines} == skus and (
-            not person or person.ship_to == self.address
-        )
+        same_skus = expected.items() <= {number: line.sku for number, line in lines.items()}.items()
+        return same_skus and (not person or person.ship_to == self.address)
 
     def _replacement_id(self, view: OrderView, number: int) -> str:
         return encode_id(validate_id(self.replacement_id or f"{decode_id(view.order_id)}-R{number}", "replacement_id"))
@@ -155,6 +160,7 @@ class SettlingCommand(OrderCommand):
             person=(with_address(view, self.address, context) if self.address else None) or placed.person,
             country=self.address.country if self.address else placed.country,
             skus=self._encoded_skus(),
+            recipes=context.recipes,
         )
 
 

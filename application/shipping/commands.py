@@ -7,9 +7,16 @@ from datetime import timedelta
 from enum import StrEnum
 
 from orderwright.application.commands import money_effects
-from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.command import (
+    CommandContext,
+    OrderCommand,
+    Transition,
+    as_units,
+    require_bundles,
+    with_skus,
+)
 from orderwright.application.commands.result import Effect
-from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.countries import COUNTRIES
@@ -123,6 +130,8 @@ class ShipParcel(_WarehouseReport):
             return mark_shipped.correct_tracking(
                 view, self._number(view), context, by=context.actor, tracking=self.tracking, carrier=self.carrier
             )
+        parcel = departures.require_parcel(view, self._number(view))
+        require_bundles(view, self.lines, by_line(parcel.reportable_units()), "in the parcel")
         return mark_shipped.report_shipment(
             view,
             self._number(view),
@@ -130,7 +139,7 @@ class ShipParcel(_WarehouseReport):
             by=context.actor,
             tracking=self.tracking,
             carrier=self.carrier,
-            units=as_units(self.lines),
+            units=as_units(view, self.lines),
         )
 
     def effect(self, change: Transition) -> Effect:
@@ -152,7 +161,7 @@ class ShipParcel(_WarehouseReport):
         before, after = earlier.before.fulfillments[number], earlier.after.fulfillments[number]
         if mark_shipped.has_other_tracking(after, self.tracking, self.carrier):
             return False
-        requested = as_units(self.lines) or (
+        requested = as_units(earlier.before, self.lines) or (
             before.shipped_units() if before.has_left() else before.units or before.last_units
         )
         return by_line(requested) == by_line(after.shipped_units())
@@ -230,6 +239,9 @@ class ReportShortPick(_WarehouseReport):
     The shelf is assumed to be empty, so this also writes off the warehouse's unallocated stock of the same SKUs.
     Without an idempotency key, a second report of the same lines and quantities is ignored as a duplicate.
 
+    A missing component takes its whole bundle out of the parcel, and the other components stay in stock. The bundle's
+    own line number means that all of its components are missing.
+
     Args:
         order_id: The shop's order ID.
         parcel: The parcel's number. May be omitted if the order has only one.
@@ -247,23 +259,26 @@ class ReportShortPick(_WarehouseReport):
         return {**super().validate(), "lines": checked_lines(self.lines or ())}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return picking.record_short_pick(view, self._number(view), as_units(self.lines), context.actor, context)
+        parcel = departures.require_parcel(view, self._number(view))
+        require_bundles(view, self.lines, by_line(parcel.units), "in the parcel")
+        return picking.record_short_pick(view, self._number(view), as_units(view, self.lines), context.actor, context)
 
     def effect(self, change: Transition) -> Effect:
-        return Effect(parcel=self._number(change.before), units=with_skus(change.before, by_line(as_units(self.lines))))
+        view = change.before
+        return Effect(parcel=self._number(view), units=with_skus(view, by_line(as_units(view, self.lines))))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         reports = earlier.find(fulfillments.ShortPicked, self._stream(earlier.before))
-        return any(by_line(report.units) == by_line(as_units(self.lines)) for report in reports)
+        return any(by_line(report.lost()) == by_line(as_units(earlier.before, self.lines)) for report in reports)
 
     def repeats(self, view: OrderView, history: Sequence[RecordedEvent]) -> bool:
         # Without a parcel number, check every parcel: the first report may have moved the units to a new one.
-        missing = by_line(as_units(self.lines))
+        missing = by_line(as_units(view, self.lines))
         return not self.additional and any(
             isinstance(row.event, fulfillments.ShortPicked)
             and row.event.cause == picking.SHORT_PICK
             and (self.parcel is None or row.stream == self._stream(view))
-            and by_line(row.event.units) == missing
+            and by_line(row.event.lost()) == missing
             for row in history
         )
 

@@ -187,12 +187,13 @@ class TakeOut(Struct, frozen=True, kw_only=True):
 
 
 class ReportShortPick(Struct, frozen=True, kw_only=True):
-    """Record that these units could not be found in the warehouse."""
+    """Record that these units could not be found in the warehouse. For `intact`, see `ShortPicked`."""
 
     units: tuple[Units, ...]
     cause: str
     by: str
     at: datetime
+    intact: tuple[Units, ...] = ()
 
 
 class StandDown(Struct, frozen=True, kw_only=True):

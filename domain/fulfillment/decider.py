@@ -232,7 +232,7 @@ def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) 
         raise CommandRefused("the parcel is waiting for the carrier's response to an earlier request; try again later")
     if isinstance(command, TakeOut):
         return [UnitsTakenOut(units=command.units, at=command.at)]
-    missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at)
+    missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at, intact=command.intact)
     if subtract_units(fulfillment.units, command.units):
         return [missing]
     return [missing, StoodDown(reason="short", at=command.at)]

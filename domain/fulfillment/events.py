@@ -10,7 +10,7 @@ from typing import Literal
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_origin, format_time, format_units
 from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, subtract_units
 
 COLLECTED = "collected"
 UNTRACKED = "untracked"
@@ -420,16 +420,27 @@ class UnitsTakenOut(TimelineEvent, frozen=True, kw_only=True):
         return f"{format_units(self.units)} cancelled and removed from the parcel"
 
 
-class ShortPicked(TimelineEvent, frozen=True, kw_only=True):
-    """Units of the parcel could not be found in the warehouse. A worker then tries to allocate other stock for them."""
+class ShortPicked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """Units of the parcel could not be found in the warehouse. A worker then tries to allocate other stock for them.
+
+    `intact` is the part of `units` that is not missing, but was removed because its bundle is incomplete.
+    """
+
+    SCHEMA = 2
 
     units: tuple[Units, ...]
     cause: str
     by: str
     at: datetime
+    intact: tuple[Units, ...] = ()
+
+    def lost(self) -> tuple[Units, ...]:
+        """Return the units that could not be found."""
+        return subtract_units(self.units, self.intact)
 
     def summary(self) -> str:
-        return f"{format_units(self.units)} missing at the warehouse"
+        rest = f"; the rest of the bundle ({format_units(self.intact)}) removed too" if self.intact else ""
+        return f"{format_units(self.lost())} missing at the warehouse{rest}"
 
 
 class StoodDown(TimelineEvent, frozen=True, kw_only=True):

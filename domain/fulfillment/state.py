@@ -44,7 +44,7 @@ from orderwright.domain.fulfillment.events import (
     UnitsSplitOff,
     UnitsTakenOut,
 )
-from orderwright.domain.values import Units, add_units, subtract_units
+from orderwright.domain.values import Units, add_units, common_units, subtract_units
 
 Call = Literal["label", "pick", "stand_down", "hand_over", "refund_label"]
 
@@ -67,7 +67,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
 
     These fields describe how the goods differ from the plan:
 
-    - `removed`: the units that were once meant to ship in the parcel. `missing` are those that were written off.
+    - `removed`: the units that were once meant to ship in the parcel. `missing` are those that a shortage took. They
+      were written off, except for `intact`, the remaining components of their bundles.
     - `last_units`: the contents just before the parcel was emptied or cancelled.
     - `sent`: the units of `removed` that left anyway, and `sent_report` the first such event.
     - `sent_anyway`: the parcel left although it is cancelled.
@@ -116,6 +117,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     label_refund: Literal["done", "refused"] | None = None
     removed: tuple[Units, ...] = ()
     missing: tuple[Units, ...] = ()
+    intact: tuple[Units, ...] = ()
     last_units: tuple[Units, ...] = ()
     sent: tuple[Units, ...] = ()
     sent_report: SentAnyway | None = None
@@ -315,6 +317,7 @@ def _apply_removal(fulfillment: Fulfillment, event: UnitsTakenOut | ShortPicked 
         units=subtract_units(fulfillment.units, event.units),
         removed=add_units(fulfillment.removed, event.units),
         missing=add_units(fulfillment.missing, event.units if isinstance(event, ShortPicked) else ()),
+        intact=add_units(fulfillment.intact, event.intact if isinstance(event, ShortPicked) else ()),
         last_units=fulfillment.units,
     )
 
@@ -326,11 +329,13 @@ def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillme
         replace(check, cause="count") if check.cause == "shortage" and check.units[0].line in lines else check
         for check in fulfillment.checks
     ]
+    missing = subtract_units(fulfillment.missing, event.units)
     return replace(
         fulfillment,
         units=add_units(fulfillment.units, event.units),
         removed=subtract_units(fulfillment.removed, event.units),
-        missing=subtract_units(fulfillment.missing, event.units),
+        missing=missing,
+        intact=common_units(fulfillment.intact, missing),
         checks=tuple(checks),
     )
 

@@ -11,6 +11,7 @@ from datetime import datetime
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from orderwright.domain.bundles import require_whole
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.commands import CancelOpenLines, ExtendAssignment, RequestCancellation
 from orderwright.domain.order.events import (
@@ -100,6 +101,7 @@ def _request_for_lines(command: RequestCancellation, order: Order) -> Sequence[O
             raise CommandRefused(_quantity_error(order, line, cancellable[line]), field="line")
     if order.cancelling and order.is_ending():
         return []
+    require_whole(order.placed.bundles if order.placed else (), command.units)
     if requested == cancellable:
         requested = Counter()  # all open units: cancel the whole order, which also clears its holds
     skus = {units.line: units.sku for units in remaining}
@@ -109,9 +111,13 @@ def _request_for_lines(command: RequestCancellation, order: Order) -> Sequence[O
 
 
 def _quantity_error(order: Order, line: int, cancellable: int) -> str:
-    lines = {order_line.number for order_line in order.placed.lines} if order.placed else set()
+    lines = order.placed.lines_by_number() if order.placed else {}
     if line not in lines:
         return f"there is no line {line}; the order has lines {min(lines)} to {max(lines)}"
+    for bundle in order.placed.bundles if order.placed else ():
+        if line in bundle.numbers():
+            line, cancellable = bundle.line.number, cancellable // bundle.components[line - bundle.first].quantity
+            break
     return f"line {line} has {cancellable} cancellable unit(s); any others are already cancelled or shipped"
 
 

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
+from orderwright.domain.bundles import require_whole
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.order_view import OrderView
@@ -15,6 +16,7 @@ from orderwright.domain.process.steps.context import (
     on_fulfillment,
     on_order,
     release,
+    require_placed,
 )
 from orderwright.domain.process.steps.departures import record_shipped, require_parcel
 from orderwright.domain.process.steps.picking import units_in
@@ -39,6 +41,7 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     """
     parcel = require_parcel(view, number)
     units = units_in(parcel.reportable_units(), units)
+    require_whole(require_placed(view).bundles, units, ". If a part was left out, reship or refund that part afterward")
     changes: Changes = ()
     if parcel.has_left():
         _require_same_shipment(number, parcel, tracking, carrier, units)

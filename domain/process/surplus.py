@@ -6,6 +6,7 @@ its place. If the unit was cancelled, an operator can charge for it. Otherwise i
 
 from collections.abc import Sequence
 
+from orderwright.domain.bundles import loose_components
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.values import Units, common_units, subtract_units
@@ -50,8 +51,10 @@ def cancelled_surplus(view: OrderView) -> UnitsByParcel:
 
 
 def _with_customer(view: OrderView) -> UnitsByParcel:
-    units = surplus(view)
-    return units and {number: part for number, part in units.items() if not view.fulfillments[number].undelivered}
+    """Omit the rest of a bundle that was partly taken back, because it cannot count as a shipment."""
+    units, bundles = surplus(view), view.order.placed.bundles if view.order.placed else ()
+    kept = units and {number: part for number, part in units.items() if not view.fulfillments[number].undelivered}
+    return kept and _without(kept, {number: loose_components(bundles, part) for number, part in kept.items()})
 
 
 def _take(by_parcel: UnitsByParcel, limit: Sequence[Units]) -> UnitsByParcel:

@@ -2,7 +2,8 @@
 
 Warehouses that serve the destination country have priority. Between warehouses of equal priority, the one listed first
 in the settings is preferred. If no single warehouse has all the goods, the order is split across several. The order's
-shipping policy determines whether out-of-stock units are backordered or cancelled.
+shipping policy determines whether out-of-stock units are backordered or cancelled. A bundle's components always
+come from one warehouse.
 """
 
 from collections import Counter
@@ -12,10 +13,11 @@ from itertools import combinations
 
 from msgspec import Struct
 
+from orderwright.domain.bundles import BundleLine, Recipe
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.fulfillment import Create, FulfillmentCreated, Sender
 from orderwright.domain.order import Assignment, Backorder, ShippingPolicy
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, by_line, subtract_units
 
 MAX_COMBINATION_CANDIDATES = 12  # warehouses; gives 286 combinations of two or three
 
@@ -81,24 +83,40 @@ def rank_warehouses(warehouses: Sequence[Warehouse], country: str) -> list[Wareh
     return sorted(warehouses, key=lambda warehouse: country not in warehouse.countries)
 
 
+def bundles_in_stock(recipe: Recipe, warehouse: str, available: Mapping[tuple[str, str], int]) -> int:
+    """Return how many complete bundles the warehouse can ship, given the units available by (warehouse, sku)."""
+    needed = Counter[str]()
+    for component in recipe:
+        needed[component.sku] += component.quantity  # after an exchange, two components can have the same SKU
+    return max(0, min(available.get((warehouse, sku), 0) // quantity for sku, quantity in needed.items()))
+
+
 def plan(
     demand: Sequence[Units],
     available: Mapping[tuple[str, str], int],
     warehouses: Sequence[Warehouse],
     policy: ShippingPolicy,
     backorder_at: str = "",
+    bundles: Sequence[BundleLine] = (),
 ) -> Plan:
     """Assign `demand` to `warehouses` (in order of preference), given the units available by (warehouse, sku).
 
     To minimize parcels, repeatedly take the warehouse that covers the most remaining units. If fewer warehouses can
     ship as many units, use those instead; that search covers only the twelve most preferred warehouses. Backorders go
-    to `backorder_at`, by default the most preferred warehouse.
+    to `backorder_at`, by default the most preferred warehouse. All components of a missing bundle are backordered, so
+    that later orders cannot take those that are in stock.
     """
     if not warehouses:
         raise Misconfigured("no warehouse is configured; add at least one to the `warehouses` setting")
-    parcels, remaining = _assign_greedily(demand, available, warehouses)
+    if len(bundles) > 1:  # bundles may share a component, so the one with the fewest sources chooses first
+        bundles = sorted(
+            bundles, key=lambda b: sum(bundles_in_stock(b.components, w.id, available) for w in warehouses)
+        )
+    parcels, remaining = _assign_greedily(demand, available, warehouses, bundles)
     if len(parcels) > 2 and (combination := _smaller_combination(len(parcels), demand, available, warehouses)):
-        parcels, remaining = _assign_greedily(demand, available, combination)
+        fewer, rest = _assign_greedily(demand, available, combination, bundles)
+        if not bundles or by_line(rest) <= by_line(remaining):  # the combination counts units, not complete bundles
+            parcels, remaining = fewer, rest
     missing = tuple(remaining)
     if not missing:
         return Plan(parcels=tuple(parcels), backorders=())
@@ -110,9 +128,15 @@ def plan(
 
 
 def shippable_units(
-    demand: Sequence[Units], available: Mapping[tuple[str, str], int], warehouses: Sequence[Warehouse]
+    demand: Sequence[Units],
+    available: Mapping[tuple[str, str], int],
+    warehouses: Sequence[Warehouse],
+    bundles: Sequence[BundleLine] = (),
 ) -> int:
     """Return how many units of `demand` these warehouses can ship together."""
+    if bundles and warehouses:
+        missing = plan(demand, available, warehouses, ShippingPolicy.CANCEL_REMAINDER, bundles=bundles).missing
+        return by_line(subtract_units(demand, missing)).total()
     return _shippable_units(warehouses, _by_sku(demand), available)
 
 
@@ -135,15 +159,22 @@ def _backorders(demand: Sequence[Units], warehouse: str, missing: Sequence[Units
 
 
 def _assign_greedily(
-    demand: Sequence[Units], available: Mapping[tuple[str, str], int], warehouses: Sequence[Warehouse]
+    demand: Sequence[Units],
+    available: Mapping[tuple[str, str], int],
+    warehouses: Sequence[Warehouse],
+    bundles: Sequence[BundleLine],
 ) -> tuple[list[tuple[str, tuple[Units, ...]]], list[Units]]:
     """Repeatedly use the warehouse that covers the most remaining units. Return the parcels and unassigned units."""
     stock, remaining, candidates = dict(available), list(demand), list(warehouses)
     parcels: list[tuple[str, tuple[Units, ...]]] = []
     while remaining and candidates:
-        best = max(candidates, key=lambda warehouse: _covered_units(warehouse.id, remaining, stock))
+        best = max(candidates, key=lambda warehouse: _covered_units(warehouse.id, remaining, stock, bundles))
         candidates.remove(best)
-        taken, remaining = _allocate_from(best.id, remaining, stock)
+        taken, remaining = (
+            _allocate_with_bundles(best.id, remaining, stock, bundles)
+            if bundles
+            else _allocate_from(best.id, remaining, stock)
+        )
         if taken:
             parcels.append((best.id, tuple(taken)))
     return parcels, remaining
@@ -174,7 +205,11 @@ def _shippable_units(
     )
 
 
-def _covered_units(warehouse: str, demand: Sequence[Units], stock: Mapping[tuple[str, str], int]) -> int:
+def _covered_units(
+    warehouse: str, demand: Sequence[Units], stock: Mapping[tuple[str, str], int], bundles: Sequence[BundleLine]
+) -> int:
+    if bundles:
+        return by_line(_allocate_with_bundles(warehouse, demand, dict(stock), bundles)[0]).total()
     free_by_sku: dict[str, int] = {}
     covered = 0
     for units in demand:
@@ -183,6 +218,20 @@ def _covered_units(warehouse: str, demand: Sequence[Units], stock: Mapping[tuple
         free_by_sku[units.sku] = free - taken
         covered += taken
     return covered
+
+
+def _allocate_with_bundles(
+    warehouse: str, demand: Sequence[Units], stock: dict[tuple[str, str], int], bundles: Sequence[BundleLine]
+) -> tuple[list[Units], list[Units]]:
+    """Take complete bundles first, because any warehouse can supply a component that is also ordered alone."""
+    wanted, taken = by_line(demand), list[Units]()
+    for bundle in bundles:
+        for units in bundle.units(min(bundle.whole_in(wanted), bundles_in_stock(bundle.components, warehouse, stock))):
+            stock[warehouse, units.sku] -= units.quantity
+            taken.append(units)
+    components = {number for bundle in bundles for number in bundle.numbers()}
+    taken += _allocate_from(warehouse, [units for units in demand if units.line not in components], stock)[0]
+    return sorted(taken, key=lambda units: units.line), list(subtract_units(demand, taken))
 
 
 def _allocate_from(

@@ -2,57 +2,61 @@
 
 The replacement has a total of zero and no payment token, so the customer cannot be charged for it. The replacement uses
 the same line numbers as the original order. Other code uses these numbers to look up each item's price and custom text
-(such as an engraving) in the original order.
+(such as an engraving) in the original order. Only the components of a bundle that is sent in exchange get new numbers.
 """
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from orderwright.domain.bundles import BundleLine, Recipes, as_ordered, component_units, expand_lines, loose_components
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import PlaceOrder
+from orderwright.domain.order import OrderPlaced, PlaceOrder, ShippingPolicy
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.process.steps.label_requests import shipped_parcel_details
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.streams import returns_stream
-from orderwright.domain.values import Money, OrderLine, by_line
+from orderwright.domain.values import Money, OrderLine, Units, by_line
 
 
 class Replacement(Struct, frozen=True, kw_only=True):
-    """The order to create. `view` is the current state under its ID, and `skus` the exchanged SKUs by line number."""
+    """The order to create. `view` is the current state under its ID, and `skus` the exchanged SKUs by line number.
+
+    `recipes` has the current recipes of those SKUs and of the order's own.
+    """
 
     view: OrderView
     person: Sealed
     country: str
     skus: Mapping[int, str] = field(default_factory=dict)
+    recipes: Recipes = field(default_factory=dict)
 
 
-def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
+def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
     """Return the first events of the order that replaces the settled units of `view`."""
     original, quantities, order_id = require_placed(view), by_line(settled.units), new.view.order_id
     if new.view.order.placed:
         raise CommandRefused(f"order {decode_id(order_id)} already exists; choose another ID", field="replacement_id")
-    if unknown := new.skus.keys() - quantities.keys():
-        raise CommandRefused(
-            f"order line {min(unknown)} cannot be exchanged, because it is not among the returned units", field="skus"
-        )
+    lines, bundles = _lines(
+        original, settled.units, new, max(*original.lines_by_number(), *require_placed(paid).lines_by_number()) + 1
+    )
+    # Complete bundles with additional parts become ordinary lines, which must not ship without each other.
+    has_unmarked_bundle = any(b.whole_in(quantities) and not _is_whole(b, settled.units) for b in original.bundles)
     free = Money(amount=0, currency=original.total.currency)
-    values = original.customs_values()
     placed = replace(
         original,
         order_id=order_id,
         customer=new.person.owner or original.customer,  # an unencrypted original holds the real customer ID
         person=new.person,
         country=new.country,
-        lines=tuple(
-            _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku), values[line.number])
-            for line in original.lines
-            if quantities[line.number]
-        ),
+        lines=lines,
+        bundles=bundles,
+        policy=ShippingPolicy.COMPLETE if has_unmarked_bundle else original.policy,
         shipping=free,
         total=free,
         tax=0,
@@ -76,6 +80,60 @@ def place_replacement(view: OrderView, settled: ReturnSettled, new: Replacement)
         at=settled.at,
     )
     return (*on_order(new.view, PlaceOrder(placed=placed)), (returns_stream(order_id), (link,)))
+
+
+def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) -> Counter[int]:
+    """Return the quantities of `paid` that these units of `view` stand for. Raises `CommandRefused`."""
+    placed, original = require_placed(view), require_placed(paid)
+    lines, paid_lines, ordered = placed.lines_by_number(), original.lines_by_number(), as_ordered(placed.bundles, units)
+    for item in ordered:
+        if item.line not in paid_lines or paid_lines[item.line].bundle != lines[item.line].bundle:
+            raise CommandRefused(
+                f"line {item.line} is part of a bundle that was sent in exchange for other goods, so it has no price "
+                "of its own; replace it, or settle without a refund and refund an amount on order "
+                f"{decode_id(paid.order_id)}"
+            )
+    return by_line(component_units(original.bundles, [(item.line, item.quantity) for item in ordered]))
+
+
+def _lines(
+    original: OrderPlaced, units: Sequence[Units], new: Replacement, first: int
+) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
+    """Return the replacement's lines and bundles. A bundle that is not exchanged keeps the recipe that applied."""
+    quantities, values = by_line(units), original.customs_values()
+    lines = {
+        line.number: _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku), values[line.number])
+        for line in original.lines
+        if quantities[line.number]
+    }
+    kept = []
+    for bundle in (bundle for bundle in original.bundles if _is_whole(bundle, units)):
+        sku, value = new.skus.get(bundle.line.number, bundle.line.sku), sum(values[n] for n in bundle.numbers())
+        line = _free_line(bundle.line, bundle.whole_in(quantities), sku, value)
+        if sku == bundle.line.sku:
+            parts = zip(bundle.components, bundle.numbers(), strict=True)
+            recipe = tuple(replace(part, sku=lines[n].sku, name=lines[n].name) for part, n in parts)
+            line = replace(line, discount=sum(lines[n].discount for n in bundle.numbers()))
+            kept.append(replace(bundle, line=line, components=recipe))
+        else:
+            lines = {n: other for n, other in lines.items() if n not in bundle.numbers()} | {line.number: line}
+    if unknown := new.skus.keys() - lines.keys() - {bundle.line.number for bundle in kept}:
+        raise CommandRefused(
+            f"order line {min(unknown)} cannot be exchanged, because it is not among the returned units", field="skus"
+        )
+    if nested := [line for line in lines.values() if line.bundle and line.sku in new.recipes]:
+        raise CommandRefused(
+            f"line {nested[0].number} is a component, so it cannot be replaced with the bundle "
+            f"{decode_id(nested[0].sku)}; choose another SKU",
+            field="skus",
+        )
+    expanded, added = expand_lines([lines[number] for number in sorted(lines)], new.recipes, first)
+    return expanded, (*kept, *added)
+
+
+def _is_whole(bundle: BundleLine, units: Sequence[Units]) -> bool:
+    """Return whether the units contain at least one such bundle, and no additional part of it."""
+    return bool(bundle.whole_in(by_line(units))) and not loose_components([bundle], units)
 
 
 def _free_line(line: OrderLine, quantity: int, sku: str, value: int) -> OrderLine:

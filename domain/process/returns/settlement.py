@@ -25,7 +25,7 @@ from orderwright.domain.process.returns.earlier_refunds import (
     refunded_in_shop,
 )
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
-from orderwright.domain.process.returns.replacement import Replacement, place_replacement
+from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
 from orderwright.domain.process.steps import refunds
 from orderwright.domain.process.steps.context import Changes, on_returns, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
@@ -72,7 +72,7 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
     if terms.replacement:
         _require_replaceable(view, paid, settled, terms)
         settled = replace(settled, replacement_id=terms.replacement.view.order_id)
-        compensation = place_replacement(view, settled, terms.replacement)
+        compensation = place_replacement(view, paid, settled, terms.replacement)
     else:
         credit = _credit(view, paid, settled, terms)
         settled = replace(settled, refunded=credit.amount)
@@ -164,7 +164,7 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
 
 
 def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> ReturnCredited:
-    placed, units = require_placed(paid), units_of(paid, by_line(settled.units))
+    placed, units = require_placed(paid), units_of(paid, paid_quantities(view, paid, settled.units))
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
     value = refunds.price(paid, units, shipping)
     if terms.fee > value:

@@ -147,13 +147,14 @@ def _route(
                 available[warehouse, sku] = quantity if sku in setup.skus else 0
             else:
                 available[warehouse, sku] = context.stock[stock_stream(warehouse, sku)].available_to(view.order_id)
+    placed = require_placed(view)
     if excluded:
-        with_excluded = shippable_units(demand, available, warehouses)
+        with_excluded = shippable_units(demand, available, warehouses, placed.bundles)
         available = {key: units for key, units in available.items() if {key, (key[0], "")}.isdisjoint(excluded)}
-        if shippable_units(demand, available, warehouses) < with_excluded:
+        if shippable_units(demand, available, warehouses, placed.bundles) < with_excluded:
             return None
     tracked = next((warehouse for warehouse, setup in setups.items() if not setup.untracked), "")
-    plan = warehouse_selection.plan(demand, available, warehouses, require_placed(view).policy, tracked)
+    plan = warehouse_selection.plan(demand, available, warehouses, placed.policy, tracked, placed.bundles)
     return None if plan.backorders and not tracked else plan
 
 

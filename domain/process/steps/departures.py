@@ -112,7 +112,7 @@ def _parcels_without_labels(view: OrderView) -> list[int]:
 def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by: str, context: Context) -> Changes:
     """Ship units that have no allocation. Those that were written off are added back first: they were not lost."""
     parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
-    found = common_units(units, subtract_units(parcel.missing, parcel.sent))
+    found = common_units(units, subtract_units(parcel.missing, parcel.intact + parcel.sent))
     changes: Changes = ()
     undeducted: list[Units] = []
     for sku, quantity in sorted(by_sku(units).items()):

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from orderwright.domain import outside
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.jobs import JobKey
@@ -57,16 +58,16 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
         case Template.READY_FOR_PICKUP:
             parcel = view.fulfillments[key.part]
             store = parcel.created.warehouse if parcel.created else ""
-            return "ready_for_pickup", (_lines_variable(parcel.units), ("store", store))
+            return "ready_for_pickup", (_lines_variable(view, parcel.units), ("store", store))
         case Template.PLACED:
             placed = require_placed(view)
             ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
             return "order_placed", (
-                _lines_variable(ordered),
+                _lines_variable(view, ordered),
                 *_amount_variables(placed.total.amount, placed.total.currency),
             )
         case Template.DELAYED:
-            return "order_delayed", (_lines_variable([backorder.units for backorder in view.order.backorders]),)
+            return "order_delayed", (_lines_variable(view, [backorder.units for backorder in view.order.backorders]),)
         case Template.REFUNDED:
             refund = view.payment.refunds[number]
             return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
@@ -90,11 +91,11 @@ def _return_email(view: OrderView, number: int, email: ReturnEmail) -> EmailCont
     variables = [("return_number", str(number))]
     if email is ReturnEmail.REPLACEMENT_CREATED and item.settlement:
         variables += [
-            _lines_variable(item.settlement.units),
+            _lines_variable(view, item.settlement.units),
             ("replacement", decode_id(item.settlement.replacement_id)),
         ]
     elif email is not ReturnEmail.RETURN_RECEIVED:  # the received units can change between two attempts
-        variables += [_lines_variable(item.opened.units), ("warehouse", item.opened.warehouse)]
+        variables += [_lines_variable(view, item.opened.units), ("warehouse", item.opened.warehouse)]
     return email.name.lower(), tuple(variables)
 
 
@@ -113,10 +114,11 @@ def _cancelled_email(view: OrderView, cancellation: int) -> EmailContent:
     lines = view.order.cancelled_lines.get(cancellation)
     if lines is None:
         return "order_cancelled", (reason,)
-    return "lines_cancelled", (reason, _lines_variable(lines))
+    return "lines_cancelled", (reason, _lines_variable(view, lines))
 
 
-def _lines_variable(items: Sequence[Units]) -> tuple[str, str]:
+def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
+    items = as_ordered(require_placed(view).bundles, items)
     listed = [f"{units.quantity} x {decode_id(units.sku)}" for units in items[:_MAX_LISTED_LINES]]
     more = [f"and {len(items) - _MAX_LISTED_LINES} more"] if len(items) > _MAX_LISTED_LINES else []
     return "lines", ", ".join([*listed, *more])

@@ -16,6 +16,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
+from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.jobs import JobKey
@@ -42,7 +43,7 @@ from orderwright.domain.process.steps.departures import pickup_reference, record
 from orderwright.domain.process.steps.parcels import defer_until_payable
 from orderwright.domain.process.steps.payments import expires_too_soon
 from orderwright.domain.streams import fulfillment_id, stock_stream
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, add_units
 
 WAREHOUSE = "warehouse"
 SHORT_PICK = "short pick"
@@ -175,15 +176,18 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
 
     An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off. If the
-    stock is not tracked, the order avoids the SKU at this warehouse instead.
+    stock is not tracked, the order avoids the SKU at this warehouse instead. The other components of an incomplete
+    bundle leave the parcel too, and stay in stock.
     """
     parcel = require_parcel(view, number)
     missing = units_in(parcel.units, missing)
+    intact = rest_of_bundles(require_placed(view).bundles, missing)
+    removed = add_units(missing, intact)
     parcel_id = fulfillment_id(view.order_id, number)
     warehouse = parcel.created.warehouse if parcel.created else ""
-    report = fulfillments.ReportShortPick(units=missing, cause=SHORT_PICK, by=by, at=context.now)
+    report = fulfillments.ReportShortPick(units=removed, cause=SHORT_PICK, by=by, at=context.now, intact=intact)
     changes = on_fulfillment(view, number, report)
-    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=missing, at=context.now)
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=removed, at=context.now)
     if parcel.is_untracked():
         return changes + on_order(view, replace(reduce, excludes="skus"))
     changes += on_order(view, reduce)
@@ -194,7 +198,7 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
             quantity=-context.stock[stream].unallocated(), reason=SHORT_PICK, by=by, at=context.now
         )
         changes += on_stock(context, stream, write_off)
-    return changes
+    return changes + release(warehouse, parcel_id, intact, context)
 
 
 def _apply_reported_shortage(

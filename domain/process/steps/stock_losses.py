@@ -12,6 +12,7 @@ from enum import IntEnum
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
+from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.order_view import OrderView
@@ -22,11 +23,12 @@ from orderwright.domain.process.steps.context import (
     on_order,
     release,
     request_check,
+    require_placed,
     take_sku,
 )
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, add_units
 
 
 class Progress(IntEnum):
@@ -103,12 +105,25 @@ def question_count(view: OrderView, number: int, sku: str, loss: Adjust, context
     return request_check(view, number, "count", [Units(line=line, sku=sku, quantity=-loss.quantity)], context)
 
 
+def units_to_remove(
+    view: OrderView, number: int, sku: str, quantity: int
+) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+    """Return the units that a parcel loses, and the rest of their bundles. Units outside bundles are taken first."""
+    bundles = require_placed(view).bundles
+    components = {line for bundle in bundles for line in bundle.numbers()}
+    lost = take_sku(
+        sorted(view.fulfillments[number].units, key=lambda units: units.line not in components), sku, quantity
+    )
+    return lost, rest_of_bundles(bundles, lost)
+
+
 def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adjust, context: Context) -> Changes:
-    """Remove lost units of a SKU from a parcel, so that the order allocates them again."""
+    """Remove lost units of a SKU and the rest of their bundles from a parcel, so that the order allocates them again."""
     parcel = view.fulfillments[number]
-    units = take_sku(parcel.units, sku, quantity)
+    lost, intact = units_to_remove(view, number, sku, quantity)
+    units = add_units(lost, intact)
     parcel_id = fulfillment_id(view.order_id, number)
-    report = fulfillments.ReportShortPick(units=units, cause=loss.reason, by=loss.by, at=loss.at)
+    report = fulfillments.ReportShortPick(units=units, cause=loss.reason, by=loss.by, at=loss.at, intact=intact)
     reduced = orders.ReduceAssignment(fulfillment_id=parcel_id, units=units, at=loss.at)
     warehouse = parcel.created.warehouse if parcel.created else ""
     return (
