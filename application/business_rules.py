@@ -32,11 +32,13 @@ class RuleOrder:
     """An order as a business rule receives it. It contains no personal data.
 
     Attributes:
-        lines: The lines as ordered, except those that were cancelled completely.
+        lines: The lines as ordered, except those that were cancelled completely. A bundle appears as its components,
+            whose `bundle` is the `number` of one of `bundles`.
         total: The total as ordered, in minor units.
         country: The current destination country.
         service: The shipping method: `standard`, `express` or `pick-up`.
         placed_at: When Orderwright accepted the order.
+        bundles: The lines that name a bundle.
     """
 
     order_id: str
@@ -48,6 +50,7 @@ class RuleOrder:
     service: str = "standard"
     channel: str = ""
     tags: tuple[str, ...] = ()
+    bundles: tuple[OrderLine, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,4 +139,5 @@ def _rule_order(order: Order) -> RuleOrder:
         service=placed.service.value,
         channel=placed.channel,
         tags=placed.tags,
+        bundles=tuple(replace(b.line, sku=decode_id(b.line.sku)) for b in placed.bundles if b.first in active),
     )

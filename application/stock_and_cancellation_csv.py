@@ -91,7 +91,7 @@ class StockTable:
                 raise CommandRefused("this looks like a totals row; remove it", field=location)
             count, total = count + 1, total + units
             extra = {name: cells[name] for name in self.extra_columns}
-            yield StockRow(location, warehouse, _parse_id(sku, "sku", location), units, extra)
+            yield StockRow(location, warehouse, parse_id(sku, "sku", location), units, extra)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -142,7 +142,8 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
     return units
 
 
-def _parse_id(text: str, name: str, location: str) -> str:
+def parse_id(text: str, name: str, location: str) -> str:
+    """Return the encoded ID in a cell. Raise `CommandRefused` if it is invalid or a spreadsheet has rounded it."""
     if _SCIENTIFIC_NOTATION.fullmatch(text):
         raise CommandRefused(
             f"the {name} was shortened by a spreadsheet to scientific notation; format the column as text "
@@ -165,7 +166,7 @@ def _parse_cancellations(table: Table, rows: Iterator[Row]) -> Iterator[Cancella
 def _parse_cancellation(row: Row) -> Cancellation:
     return Cancellation(
         location=row.location,
-        order_id=_parse_id(row.cells["order_id"], "order_id", row.location),
+        order_id=parse_id(row.cells["order_id"], "order_id", row.location),
         lines=_lines(row),
         reason=_reason(row.cells["reason"], row.location),
         note=row.cells["note"],

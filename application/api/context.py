@@ -9,6 +9,7 @@ from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.intake.accept import Intake
+from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.ports.idempotency_keys import IdempotencyKeys
@@ -26,6 +27,7 @@ class Backend:
     """The dependencies of all operations. Most connect on first use, so a read-only database login can run queries."""
 
     store: EventReader
+    bundles: BundleStore
     models: ReadModelRouter
     tracking_url: TrackingUrl
     warehouses: Sequence[str]

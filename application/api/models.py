@@ -28,6 +28,18 @@ class Page(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ComponentLine:
+    """One product of an ordered bundle. `quantity` and `amount` cover all bundles of the order line."""
+
+    number: int
+    """Returns, refunds and short picks can name the component by this line number."""
+    sku: str
+    name: str
+    quantity: int
+    amount: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OrderLine:
     """An order line, with the number of its units that are shipped, cancelled or backordered."""
 
@@ -43,6 +55,8 @@ class OrderLine:
     shipped: int
     cancelled: int
     backordered: int
+    components: tuple[ComponentLine, ...] = ()
+    """The contents of a bundle, as its recipe was when the order was accepted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,6 +75,8 @@ class Parcel:
     tracking_url: str | None
     shipped_at: datetime | None
     pickup: bool = False
+    ordered_lines: tuple[Units, ...] = ()
+    """The same goods as `lines`, but with bundles instead of their components."""
     """True if the customer collects the parcel at `warehouse`. After collection, its status is `delivered`."""
 
 
@@ -145,6 +161,38 @@ class Stock:
     warehouses: tuple[StockLevel, ...]
     untracked_warehouses: tuple[str, ...] = ()
     """The warehouses that supply the SKU from stock that is not tracked. `available` does not include them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BundleComponent:
+    """One product in a bundle, with its number of units in one bundle."""
+
+    sku: str
+    quantity: int
+    price_weight: int | None = None
+    """The value of one unit, such as its price. The bundle's price is split in proportion. Set it for all components,
+    or for none to value all units equally."""
+    name: str = ""
+    """The name on packing slips and customs declarations."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bundle:
+    """A product that is sold under one SKU and shipped as its components."""
+
+    sku: str
+    components: tuple[BundleComponent, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BundleChange:
+    """The result of setting or removing a bundle."""
+
+    sku: str
+    status: str
+    """`created`, `changed`, `unchanged` or `removed`."""
+    waiting_orders: tuple[str, ...] = ()
+    """The backordered orders that were accepted before the SKU became a bundle. They need stock of the SKU itself."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

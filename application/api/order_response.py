@@ -1,9 +1,9 @@
 """Build the API response for an order from the order's events."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from orderwright.application.api.models import Hold, Order, OrderLine, Parcel
+from orderwright.application.api.models import ComponentLine, Hold, Order, OrderLine, Parcel
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
@@ -12,6 +12,7 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.payment_balance import balance
@@ -72,9 +73,23 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
 
 
 def _lines(view: OrderView) -> tuple[OrderLine, ...]:
-    shipped = by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)
-    cancelled = by_line(view.order.cancelled)
-    backordered = by_line(backorder.units for backorder in view.order.backorders)
+    placed = require_placed(view)
+    left = [units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units]
+    waiting = [backorder.units for backorder in view.order.backorders]
+    shipped, cancelled, backordered = (
+        by_line(as_ordered(placed.bundles, u)) for u in (left, view.order.cancelled, waiting)
+    )
+    components: dict[int, list[ComponentLine]] = {}
+    for part in (line for line in placed.lines if line.bundle):
+        components.setdefault(part.bundle, []).append(
+            ComponentLine(
+                number=part.number,
+                sku=decode_id(part.sku),
+                name=part.name,
+                quantity=part.quantity,
+                amount=part.amount - part.share,
+            )
+        )
     return tuple(
         OrderLine(
             number=line.number,
@@ -86,8 +101,9 @@ def _lines(view: OrderView) -> tuple[OrderLine, ...]:
             shipped=shipped[line.number],
             cancelled=cancelled[line.number],
             backordered=backordered[line.number],
+            components=tuple(components.get(line.number, ())),
         )
-        for line in require_placed(view).lines
+        for line in placed.ordered_lines()
     )
 
 
@@ -102,10 +118,15 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         number=row["number"],
         status=status,
         warehouse=row["warehouse"],
-        lines=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in parcel.units),
+        lines=_decoded(parcel.units),
         carrier=carrier or None,
         tracking=tracking or None,
         tracking_url=(tracking_url(carrier, tracking) or parcel.tracking_url or None) if tracking else None,
         shipped_at=parcel.left_at,
         pickup=parcel.is_pickup(),
+        ordered_lines=_decoded(as_ordered(require_placed(view).bundles, parcel.units)),
     )
+
+
+def _decoded(units: Iterable[Units]) -> tuple[Units, ...]:
+    return tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in units)

@@ -3,7 +3,17 @@
 The HTTP server, the OpenAPI document and the Python client all use this list.
 """
 
-from orderwright.application.api import custom_steps, dead_letters, events, orders, returns, shipping, stock, submission
+from orderwright.application.api import (
+    bundles,
+    custom_steps,
+    dead_letters,
+    events,
+    orders,
+    returns,
+    shipping,
+    stock,
+    submission,
+)
 
 # The OpenAPI document follows this order. Four features appear twice to keep the order that was released.
 _TABLE = (
@@ -19,6 +29,7 @@ _TABLE = (
     *stock.COMMANDS,
     *dead_letters.OPERATIONS,
     *custom_steps.COMMANDS,
+    *bundles.OPERATIONS,
 )
 
 OPERATIONS = {operation.name: operation for operation in _TABLE}

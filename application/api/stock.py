@@ -1,5 +1,6 @@
 """API operations that read and change stock levels."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Annotated
 
@@ -11,25 +12,36 @@ from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import Page, Stock, StockLevel
 from orderwright.application.api.operation import Id, Operation, stored_id
 from orderwright.application.api.scopes import Scope
+from orderwright.application.bundles.stock import bundle_levels, complete_bundles
 from orderwright.application.commands.command import check_warehouse
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.projections.query_interface import StockRow
 from orderwright.application.queries.stock import StockQuery
-from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 
 _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]
 
 
 def get_stock(context: Context, *, sku: Id) -> Stock:
-    """Get the stock of a SKU. An unknown SKU has no units available."""
-    levels = _levels(StockQuery(models=context.backend.models).levels(sku=stored_id(sku, "sku")))
+    """Get the stock of a SKU. An unknown SKU has no units available. A bundle's stock follows from its components."""
+    stored, query = stored_id(sku, "sku"), StockQuery(models=context.backend.models)
     configured, untracked = context.backend.warehouses, context.backend.untracked_skus
-    counted = [level for level in levels if not configured or level.warehouse in configured]
-    counted = [level for level in counted if level.warehouse not in untracked]
+    recipe = context.backend.bundles.recipes([stored]).get(stored)
+    rows = query.of_components(recipe) if recipe else query.levels(sku=stored)
+    counted = [
+        row for row in rows if (not configured or row.warehouse in configured) and row.warehouse not in untracked
+    ]
     # One warehouse can fill another's backorders, so the sum of the levels' `available` could promise units twice.
-    available = sum(level.on_hand - level.allocated - level.backordered for level in counted)
-    suppliers = tuple(warehouse for warehouse, skus in untracked.items() if sku in skus)
-    return Stock(sku=sku, available=max(0, available), warehouses=levels, untracked_warehouses=suppliers)
+    free = Counter[str]()
+    for row in counted:
+        free[row.sku] += row.on_hand - row.allocated - row.backordered
+    available, needed = max(0, free.total()), {sku}
+    if recipe:
+        assembled = sum(row.available for row in bundle_levels(stored, recipe, counted))
+        available, needed = min(assembled, complete_bundles(recipe, free)), {decode_id(part.sku) for part in recipe}
+        rows = bundle_levels(stored, recipe, rows)
+    suppliers = tuple(warehouse for warehouse, skus in untracked.items() if needed.issubset(skus))
+    return Stock(sku=sku, available=available, warehouses=_levels(rows), untracked_warehouses=suppliers)
 
 
 def list_stock(

@@ -13,6 +13,7 @@ from uuid import uuid4
 
 from msgspec import structs
 
+from orderwright.application.bundles.stock import refuse_bundle_stock
 from orderwright.application.commands.command import (
     Command,
     CommandContext,
@@ -124,6 +125,7 @@ class CommandHandler:
             dry_run=dry_run,
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
             linked=linked,
+            recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),
             history=history,
         )
         if earlier:
@@ -158,6 +160,8 @@ class CommandHandler:
                 context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
+            if others:
+                refuse_bundle_stock(transaction.bundles, context.stock, streams, change.events)
             waiting = _waiting_orders(context.stock, others) if others else []
             result = _order_result(command, change, waiting, context)
             _require_effect(result.effect, expect)

@@ -3,13 +3,14 @@
 Workers never see a partial update. A write-off also updates the orders to which the stock was allocated.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from orderwright.application.bundles.stock import refuse_bundle_stock
 from orderwright.application.commands.command import Transition
 from orderwright.application.commands.event_writer import append, request_for
 from orderwright.application.concurrency.batches import batches
@@ -17,6 +18,7 @@ from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
@@ -52,10 +54,10 @@ class StockAddition:
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
         cache.read(streams)
         if dry_run:
-            return self._decide(cache.book(streams))
+            return self._decide(cache.book(streams), streams, self.store.bundles)
         with self.store.transaction() as transaction:
             command_locks = [f"command {meta.command_id}" for _, meta in self.changes.values()]
-            booking = self._decide(cache.locked_book(transaction, streams, command_locks))
+            booking = self._decide(cache.locked_book(transaction, streams, command_locks), streams, transaction.bundles)
             check(booking)
             if booking.requests:
                 append(transaction, booking.requests)
@@ -64,7 +66,7 @@ class StockAddition:
             reach("before_stock_commit")
         return booking
 
-    def _decide(self, book: StockBook) -> Booking:
+    def _decide(self, book: StockBook, streams: Collection[str], bundles: BundleStore) -> Booking:
         """Give new units to the orders waiting at their warehouse first, then to those waiting at others."""
         mark, requests = book.savepoint(), []
         elsewhere: list[str] = []
@@ -77,6 +79,7 @@ class StockAddition:
                 covered = book[stream].available() if self.delay else 0
                 book.apply(stream, events)
                 elsewhere += backordered_elsewhere(book, stream, at_other_warehouses(stream, self.warehouses), covered)
+        refuse_bundle_stock(bundles, book, streams, [event for request in requests for event in request.events])
         orders = list(dict.fromkeys([*book.newly_fillable_orders(mark), *elsewhere]))
         if orders and not self.delay:
             requests[-1] = replace(requests[-1], due_now=orders)

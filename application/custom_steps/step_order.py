@@ -21,7 +21,10 @@ class StepLine:
         number: The line's number in the order, from 1.
         line_id: The shop's own ID of the line.
         amount: The price after the line's discount, including its tax.
-        text: The personalization, such as an engraving.
+        text: The personalization, such as an engraving. A component has that of its bundle.
+        bundle: For a component of a bundle, the bundle's SKU.
+        bundle_line: The number of that bundle's line.
+        bundle_line_id: The shop's own ID of that line.
     """
 
     number: int
@@ -34,6 +37,9 @@ class StepLine:
     discount: int
     digital: bool
     text: str = field(repr=False)
+    bundle: str | None = None
+    bundle_line: int | None = None
+    bundle_line_id: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,6 +77,7 @@ class StepOrder:
 def step_order(subject: StepSubject, person: Person | None, *, personal_data: bool) -> StepOrder:
     """Build the order from decrypted data. `person` is None if the customer is erased."""
     placed, quantities, texts = subject.placed, by_line(subject.units), dict(person.line_texts if person else ())
+    bundles = {bundle.line.number: bundle.line for bundle in placed.bundles}
     lines = [
         StepLine(
             number=line.number,
@@ -82,7 +89,10 @@ def step_order(subject: StepSubject, person: Person | None, *, personal_data: bo
             tax=line.tax * quantity // line.quantity,
             discount=line.discount * quantity // line.quantity,
             digital=line.digital,
-            text=texts.get(line.number, ""),
+            text=texts.get(line.bundle or line.number, ""),
+            bundle=decode_id(bundles[line.bundle].sku) if line.bundle in bundles else None,
+            bundle_line=line.bundle or None,
+            bundle_line_id=bundles[line.bundle].line_id or None if line.bundle in bundles else None,
         )
         for line in placed.lines
         if (quantity := quantities[line.number])

@@ -27,8 +27,10 @@ from orderwright.application.intake.imported_orders import ImportedOrders, ShopR
 from orderwright.application.ports.encryption import CustomerKey, KeyDrafts, KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
 from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
+from orderwright.application.submission.to_event import with_bundles
 from orderwright.domain import id_encoding
 from orderwright.domain import order as orders
+from orderwright.domain.bundles import Recipes
 from orderwright.domain.errors import CommandRefused, IntakeClosed, Poison, StoreUnavailable
 from orderwright.domain.order import Order, OrderPlaced, PlaceOrder
 from orderwright.domain.process import OrderView, Policy, order_stream, react
@@ -142,14 +144,13 @@ class Intake:
             return [_rejection_from_error(batch[0], error)]
 
     def _accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
-        if numbers := [order.shop_order_number for order in batch if order.shop_order_number]:
-            imported = ImportedOrders(self._store, numbers, self._zone)
-            batch = [self._with_stored_id(order, imported) for order in batch]
+        batch = self._with_stored_ids(batch)
         for order in batch:
             self._validate_payment(order)
         keys_fetched_at, now = self._clock(), self._store.now()
         drafts = self._key_store.draft_keys([customer_identity(order) for order in batch]) if self._key_store else None
-        events = [self._event(order, now, drafts.keys[index] if drafts else None) for index, order in enumerate(batch)]
+        recipes = self._store.bundles.recipes({id_encoding.encode_id(n.sku) for order in batch for n in order.lines})
+        events = [self._event(order, now, drafts.keys[i] if drafts else None, recipes) for i, order in enumerate(batch)]
         first_by_id = _first_indexes(events)
         existing = self._existing_orders(first_by_id, drafts) if drafts else ()
         new = {order_id: index for order_id, index in first_by_id.items() if order_id not in existing}
@@ -162,7 +163,7 @@ class Intake:
                 for index, key in _store_keys(drafts, requests):
                     owners[index] = key.owner
                     if key.owner != events[index].customer:  # another process created this customer's key first
-                        events[index] = self._event(batch[index], now, key)
+                        events[index] = self._event(batch[index], now, key, recipes)
                         requests[index] = self._append_request(events[index], traces[events[index].order_id])
                 created = self._append([events[index] for index in requests], list(requests.values()), keys_fetched_at)
             finally:
@@ -195,6 +196,12 @@ class Intake:
         except StoreUnavailable as error:
             log.warning("cannot remove a rejected order's key; run `orderwright customers prune`", reason=error.reason)
 
+    def _with_stored_ids(self, batch: Sequence[OrderSubmission]) -> Sequence[OrderSubmission]:
+        if not (numbers := [order.shop_order_number for order in batch if order.shop_order_number]):
+            return batch
+        imported = ImportedOrders(self._store, numbers, self._zone)
+        return [self._with_stored_id(order, imported) for order in batch]
+
     def _with_stored_id(self, order: OrderSubmission, imported: ImportedOrders) -> OrderSubmission:
         """Give an imported order the ID of its first import, so that it counts as a resubmission."""
         reference = ShopReference(
@@ -209,7 +216,7 @@ class Intake:
     def _has_same_shipment(self, order: OrderSubmission, placed: OrderPlaced) -> bool:
         """Compare the goods and shipping address. If the stored address was erased, compare the SKUs and total."""
         skus = {id_encoding.encode_id(line.sku) for line in order.lines}
-        if order.ship_to is None or skus != {line.sku for line in placed.lines}:  # avoids most key lookups
+        if order.ship_to is None or skus != {line.sku for line in placed.ordered_lines()}:  # avoids key lookups
             return False
         hashed = self._hash_with_key_of(placed.person.owner, order)
         return hashed == placed.content_hash if hashed else order.total == placed.total.amount
@@ -222,12 +229,22 @@ class Intake:
         try:
             self._check_payable(Money(amount=due, currency=order.currency), order.payment.token)
         except CommandRefused:
-            if not self._store.read({order_stream(id_encoding.encode_id(order.order_id)): NO_STREAM}):
+            if not self._exists(order):
                 raise
 
-    def _event(self, order: OrderSubmission, now: datetime, key: CustomerKey | None) -> OrderPlaced:
+    def _exists(self, order: OrderSubmission) -> bool:
+        return bool(self._store.read({order_stream(id_encoding.encode_id(order.order_id)): NO_STREAM}))
+
+    def _event(self, order: OrderSubmission, now: datetime, key: CustomerKey | None, recipes: Recipes) -> OrderPlaced:
+        """Build the event. Its content hash covers the submitted lines, so no recipe affects a resubmission."""
         step = self._amount_steps.get(order.currency, 1)
-        return to_placed(order, now, key, self._policy.letters, step, zone=self._zone)
+        placed = to_placed(order, now, key, self._policy.letters, step, zone=self._zone)
+        try:
+            return with_bundles(placed, recipes) if recipes else placed
+        except CommandRefused:
+            if self._exists(order):
+                return placed
+            raise
 
     def _append(
         self, placed: Sequence[OrderPlaced], requests: Sequence[AppendRequest], keys_fetched_at: float

@@ -14,6 +14,7 @@ from typing import Any, Literal, Protocol
 
 from msgspec import Struct
 
+from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.stock import Stock, StockEvent
@@ -169,6 +170,9 @@ class QueryStore(EventReader, Protocol):
 class EventStore(EventReader, Protocol):
     """Appends events together with the resulting job queue changes."""
 
+    @property
+    def bundles(self) -> BundleStore: ...
+
     def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Apply each request atomically and return one result per request, in order.
 
@@ -205,6 +209,10 @@ class StockStore(Protocol):
         """Given a command ID per stream, return the quantity that it booked there. Unused IDs are omitted."""
         ...
 
+    def warehouses(self) -> Sequence[str]:
+        """Return the IDs of all warehouses that have stock events, whether or not they are configured."""
+        ...
+
 
 class Transaction(Protocol):
     """A transaction for steps that lock, read and change stock. It commits when the block exits."""
@@ -222,6 +230,9 @@ class Transaction(Protocol):
 
 class StockTransaction(Transaction, Protocol):
     """A transaction that can also change when stock allocation is retried for backordered orders."""
+
+    @property
+    def bundles(self) -> BundleStore: ...
 
     def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
         """Make these orders' `allocate` jobs due after `delay`, except those already due, running or dead-lettered."""

@@ -125,7 +125,7 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         captured=0,
         voided=0,
         refunded=0,
-        lines=len(placed.lines),
+        lines=len(placed.ordered_lines()),
         units=sum(line.quantity for line in placed.lines),
         units_cancelled=0,
         units_backordered=0,

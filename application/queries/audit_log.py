@@ -57,7 +57,7 @@ class AuditTables(Protocol):
         """Also yield the service, the states before and after, and the reason. Automatic ones have no actor."""
 
     def accesses(self) -> Iterator[tuple[datetime, str, str]]:
-        """Also yield the personal data that was read, or the change to a user, API token or webhook endpoint."""
+        """Also yield the personal data that was read, or the change to a user, API token, webhook endpoint or bundle."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -30,6 +30,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.order_problems import Item, order_items
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine
 
@@ -68,6 +69,13 @@ class OrderDetail:
     def attention(self) -> list[Item]:
         """The order's problems that need an operator's attention, except for its failed jobs."""
         return [] if self.is_historical else order_items(self.view)
+
+    @property
+    def components(self) -> list[OrderLine]:
+        """The component lines of the bundles in `lines`."""
+        placed = require_placed(self.view)
+        bundles = {bundle.line.number for bundle in placed.bundles}
+        return [line for line in placed.lines if line.bundle in bundles]
 
     @property
     def paid_at_checkout(self) -> int:
@@ -131,7 +139,7 @@ class OrderDetailQuery:
         return OrderDetail(
             summary=summary,
             view=view,
-            lines=events[0].event.lines,
+            lines=require_placed(view).ordered_lines(),
             events=[_event(event, keys if personal_data else None, tokens=tokens) for event in events],
             runs=jobs,
             unpaid=owed,

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, replace
 
 from orderwright.application.projections.query_interface import ReadModelRouter, ReadModels, StockRow
+from orderwright.domain.bundles import Recipe
 from orderwright.domain.id_encoding import decode_id
 
 
@@ -32,3 +33,7 @@ class StockQuery:
         else:
             rows = self.models.query(read, models=["stock_levels"], at_least=at_least)
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
+
+    def of_components(self, recipe: Recipe, warehouse: str | None = None) -> list[StockRow]:
+        """Return the rows of a bundle's components."""
+        return [row for part in recipe for row in self.levels(sku=part.sku, warehouse=warehouse)]

@@ -13,6 +13,7 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain import returns
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.process.order_view import OrderView
@@ -31,7 +32,10 @@ _SETTLEMENTS = {Resolution.REFUND: "refunded", Resolution.REPLACE: "replaced", R
 
 
 class ReturnRow(NamedTuple):
-    """Amounts are in major units. Only the first row of a settlement has them, so that the columns can be summed."""
+    """Amounts are in major units. Only the first row of a settlement has them, so that the columns can be summed.
+
+    `bundle_line_id` is the shop's ID of the bundle's line, if the row is about a single component.
+    """
 
     date: date
     order_id: str
@@ -49,6 +53,7 @@ class ReturnRow(NamedTuple):
     replacement_id: str
     original_order_id: str
     position: int
+    bundle_line_id: str
 
 
 def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
@@ -63,18 +68,19 @@ def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
 def _rows(recorded: RecordedEvent, view: OrderView, period: Period) -> Iterator[ReturnRow]:
     event, placed = recorded.event, require_placed(view)
     item, currency = view.returns.require(event.number), placed.total.currency
-    line_ids = {line.number: line.line_id for line in placed.lines}
+    lines = placed.lines_by_number()
     settled = event if isinstance(event, ReturnSettled) else None
     refund, fee = (settled.refunded.amount, settled.fee) if settled and settled.refunded else (0, 0)
     for action, group in _units_by_action(event, item).items():
-        for units in group:
+        for units in as_ordered(placed.bundles, group):
+            bundle = lines.get(lines[units.line].bundle)
             yield ReturnRow(
                 date=period.day_of(recorded),
                 order_id=decode_id(view.order_id),
                 return_number=event.number,
                 action=action,
                 line=units.line,
-                line_id=line_ids[units.line],
+                line_id=lines[units.line].line_id,
                 sku=decode_id(units.sku),
                 quantity=units.quantity,
                 reason=item.reason,
@@ -85,6 +91,7 @@ def _rows(recorded: RecordedEvent, view: OrderView, period: Period) -> Iterator[
                 replacement_id=decode_id(settled.replacement_id) if settled else "",
                 original_order_id=decode_id(view.paid_order_id()) if view.returns.link else "",
                 position=recorded.position,
+                bundle_line_id=bundle.line_id if bundle else "",
             )
             refund = fee = 0
 

@@ -9,9 +9,11 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.application.returns.queries import replacement_links
+from orderwright.domain import order as order_aggregate
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
+from orderwright.domain.order import Order, OrderPlaced
 from orderwright.domain.process import order_stream
 from orderwright.domain.streams import parse_stream
 
@@ -51,8 +53,10 @@ def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
 
 def _orders(store: HistoryStore, order_ids: set[str]) -> dict[str, OrderPlaced]:
     """Return the orders by encoded ID."""
-    events = (recorded.event for recorded in store.read({order_stream(order_id): 0 for order_id in order_ids}))
-    return {event.order_id: event for event in events if isinstance(event, OrderPlaced)}
+    states: defaultdict[str, Order] = defaultdict(Order)
+    for recorded in store.read({order_stream(order_id): 0 for order_id in order_ids}):
+        states[recorded.stream] = order_aggregate.evolve(states[recorded.stream], recorded.event)
+    return {order.placed.order_id: order.placed for order in states.values() if order.placed}
 
 
 def _rows(
@@ -67,14 +71,17 @@ def _rows(
     shown = parcel.as_shipped()
     carrier, tracking = (shown.carrier, shown.tracking or "") if shown.is_numbered else ("", "")
     is_unplanned = isinstance(event, SentAnyway)
-    line_ids = {line.number: line.line_id for line in orders[order_id].lines}
-    for units in (event.units or parcel.last_units) if is_unplanned else parcel.units:
+    lines, contents = (
+        orders[order_id].lines_by_number(),
+        (event.units or parcel.last_units) if is_unplanned else parcel.units,
+    )
+    for units in as_ordered(orders[order_id].bundles, contents):
         yield ShipmentRow(
             date=period.day_of(recorded),
             order_id=decode_id(order_id),
             parcel=number,
             line=units.line,
-            line_id=line_ids[units.line],
+            line_id=lines[units.line].line_id,
             sku=decode_id(units.sku),
             quantity=units.quantity,
             warehouse=warehouse,

@@ -9,9 +9,11 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.order_detail import order_events
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.returns import ReplacementLinked, Resolution, ReturnStatus
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, by_line
@@ -21,7 +23,10 @@ PAGE = 100
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReturnLine:
-    """The units of one order line in a return, and what happened to those that arrived."""
+    """The units of one order line in a return, and what happened to those that arrived.
+
+    A bundle has arrived once all of its components have. It counts as written off if any of them was.
+    """
 
     line: int
     sku: str
@@ -82,7 +87,18 @@ def return_entry(view: OrderView, number: int) -> ReturnEntry:
     """Describe one return of an order. Raises `CommandRefused` if it does not exist."""
     item = view.returns.require(number)
     opened, settled, label = item.opened, item.settlement, item.label.purchased
-    restocked, written_off = by_line(item.restocked), by_line(item.written_off)
+    bundles = require_placed(view).bundles
+    lines, arrived, restocked = (
+        as_ordered(bundles, opened.units),
+        by_line(item.restocked + item.written_off),
+        by_line(item.restocked),
+    )
+    for bundle in bundles:
+        for counts in (arrived, restocked):
+            counts[bundle.line.number] = whole = bundle.whole_in(counts)
+            counts.subtract(by_line(bundle.units(whole)))
+    arrived &= by_line(lines)  # without the components of a bundle that is still incomplete
+    restocked &= arrived
     return ReturnEntry(
         order_id=decode_id(view.order_id),
         number=number,
@@ -96,9 +112,9 @@ def return_entry(view: OrderView, number: int) -> ReturnEntry:
                 sku=decode_id(units.sku),
                 quantity=units.quantity,
                 restocked=restocked[units.line],
-                written_off=written_off[units.line],
+                written_off=arrived[units.line] - restocked[units.line],
             )
-            for units in opened.units
+            for units in lines
         ),
         resolution=settled.resolution if settled else None,
         refunded=settled.refunded if settled else None,

@@ -17,7 +17,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.surplus import owed_surplus
-from orderwright.domain.values import Address, Units
+from orderwright.domain.values import Address, Units, by_line
 
 if TYPE_CHECKING:
     from orderwright.domain.personal import Person
@@ -26,7 +26,10 @@ PAGE = 100
 
 
 class PickListEntry(NamedTuple):
-    """One parcel. `goods` holds (line, SKU, name, quantity). `to` is None if the address is redacted or erased."""
+    """One parcel. `goods` holds (line, SKU, name, quantity). `to` is None if the address is redacted or erased.
+
+    `bundles` holds the same for the parcel's bundles, followed by the line numbers of their components in `goods`.
+    """
 
     order_id: str
     parcel: int
@@ -38,6 +41,7 @@ class PickListEntry(NamedTuple):
     tracking: str
     due: datetime | None
     pickup: bool
+    bundles: Sequence[tuple[int, str, str, int, list[int]]] = ()
     paper_forms: int = 0
 
 
@@ -109,7 +113,8 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
     assert parcel.created is not None  # noqa: S101 - as above
     person: Person | None = keys.decrypt_person(placed.person)
     texts: dict[int, Any] = dict(person.line_texts) if person else {}
-    names = {line.number: " ".join(filter(None, (line.name, texts.get(line.number)))) for line in placed.lines}
+    names = {n.number: " ".join(filter(None, (n.name, texts.get(n.bundle or n.number)))) for n in placed.lines}
+    quantities = by_line(goods or parcel.units)
     return PickListEntry(
         order_id=decode_id(view.order_id),
         parcel=number,
@@ -121,5 +126,10 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
         tracking=parcel.tracking or "",
         due=parcel.due,
         pickup=parcel.is_pickup(),
+        bundles=[
+            (bundle.line.number, decode_id(bundle.line.sku), bundle.line.name, count, list(bundle.numbers()))
+            for bundle in placed.bundles
+            if (count := bundle.whole_in(quantities))
+        ],
         paper_forms=parcel.paper_forms if parcel.tracking else 0,
     )

@@ -12,12 +12,14 @@ from itertools import count
 from unicodedata import normalize
 
 import orjson
+from msgspec.structs import replace
 
 from orderwright.application.ports.encryption import CustomerKey, wrap_unencrypted
-from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
+from orderwright.application.submission.schema import MAX_LINES, MAX_QUANTITY, Line, OrderSubmission, ShipTo
 from orderwright.application.submission.timestamps import localize
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain import id_encoding
+from orderwright.domain.bundles import Recipes, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Fee, OrderPlaced, Service, SettledElsewhere
 from orderwright.domain.order.events import OptionalEmail
@@ -121,6 +123,20 @@ def to_placed(
         shop_order_number=canonical_number(order.shop_order_number or ""),
         pickup_at=order.pickup_at or "",
     )
+
+
+def with_bundles(placed: OrderPlaced, recipes: Recipes) -> OrderPlaced:
+    """Expand the lines that name a bundle. Raises `CommandRefused` if the order then exceeds the limits for lines."""
+    if sum([len(recipes.get(line.sku, ())) or 1 for line in placed.lines]) > MAX_LINES:
+        raise CommandRefused(f"has more than {MAX_LINES:,} lines with the components of its bundles", field="lines")
+    lines, bundles = expand_lines(placed.lines, recipes, len(placed.lines) + 1)
+    for line in lines:
+        if line.quantity > MAX_QUANTITY:
+            raise CommandRefused(
+                f"needs more than {MAX_QUANTITY:,} units of the component {id_encoding.decode_id(line.sku)}",
+                field=f"lines[{line.bundle - 1}].quantity",
+            )
+    return replace(placed, lines=lines, bundles=bundles)
 
 
 def _line(number: int, line: Line, share: int) -> OrderLine:

@@ -31,6 +31,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
 
     return Backend(
         store=storage.store(),
+        bundles=storage.store().bundles,
         models=storage.read_models(),
         tracking_url=runtime.queries.tracking_url(),
         warehouses=[warehouse.id for warehouse in runtime.settings.warehouses] if knows_warehouses else (),

@@ -143,6 +143,7 @@ _AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
 _SECTIONS = (
     ("HOLDS", "hold_details", ["name", "reason", "by", "placed_at", "until", "rule_reason"]),
     ("LINES", "lines", ["number", "sku", "quantity", "amount", "name"]),
+    ("BUNDLE COMPONENTS", "components", ["number", "bundle", "sku", "quantity", "amount", "name"]),
     ("PARCELS", "parcels", ["number", "warehouse", "units", "state", "carrier", "tracking"]),
     ("CUSTOM STEPS", "steps", ["name", "before", "parcel", "status", "started_at", "deadline", "reason"]),
     ("NOTES", "notes", ["at", "type", "by", "note"]),
@@ -161,6 +162,7 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
         "hold_details": [_hold_row(hold) for hold in order.view.order.holds.values()],
         "person": order.person,
         "lines": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.lines],
+        "components": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.components],
         "parcels": order.summary.parcel_details,
         "steps": [asdict(step) for step in order.steps],
         "paid_at_checkout": order.paid_at_checkout,
@@ -177,12 +179,12 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
 def _format_amounts(order: dict[str, Any]) -> dict[str, Any]:
     """Return a copy of the order with its amounts formatted for display."""
     currency = order["currency"]
-    lines = (
-        [{**line, "amount": format_money(line["amount"], currency)} for line in order["lines"]]
-        if isinstance(order["lines"], list)
-        else order["lines"]
-    )
-    return {**order, "lines": lines, **{name: format_money(order[name], currency) for name in _AMOUNT_FIELDS}}
+    lines = {
+        key: [{**line, "amount": format_money(line["amount"], currency)} for line in order[key]]
+        for key in ("lines", "components")
+        if isinstance(order.get(key), list)
+    }
+    return {**order, **lines, **{name: format_money(order[name], currency) for name in _AMOUNT_FIELDS}}
 
 
 def _hold_row(hold: "Hold") -> dict[str, Any]:

@@ -54,7 +54,10 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
         return {**row, "goods": goods, "to": _address(entry.to), "service": service}
     items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
     to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
-    return {**row, "goods": items, "to": to}
+    bundles = [
+        dict(zip(("line", "sku", "name", "quantity", "components"), item, strict=True)) for item in entry.bundles
+    ]
+    return {**row, "goods": items, "to": to, "bundles": bundles}
 
 
 def _address(to: "Address | None") -> str:

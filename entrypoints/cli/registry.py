@@ -7,6 +7,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     background_processes,
     breakers,
     broker,
+    bundles,
     config_and_schemas,
     custom_steps,
     customer_privacy,
@@ -60,6 +61,7 @@ PANELS = {
         "returns",
         "customers",
         "stock",
+        "bundles",
         "report",
     ),
     "Processes": (

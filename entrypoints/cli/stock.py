@@ -248,18 +248,24 @@ def _check_warehouses(cli: Cli, runtime: "Runtime", rows: list[StockRow]) -> Non
 @command(app, "show", data=True)
 def show(
     cli: Cli,
-    sku: Annotated[str | None, typer.Option(help="show only the stock of this SKU")] = None,
+    sku: Annotated[
+        str | None, typer.Option(help="show only the stock of this SKU, or of this bundle and its components")
+    ] = None,
     warehouse: Annotated[str | None, typer.Option(help="show only the stock in this warehouse")] = None,
     at_least: MinPosition = 0,
     as_of: AsOfOption = None,
 ) -> None:
     """Show the stock on hand, allocated and available per warehouse and SKU."""
+    from orderwright.application.bundles.stock import bundle_levels
     from orderwright.application.queries.stock_history import stock_as_of
 
     encoded_sku = parse_id(sku, "--sku") if sku else None
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
-        if cutoff is None:
+        if encoded_sku and cutoff is None and (recipe := runtime.storage.store().bundles.recipes([encoded_sku])):
+            components = runtime.queries.stock.of_components(recipe[encoded_sku], warehouse)
+            rows = [*bundle_levels(encoded_sku, recipe[encoded_sku], components), *components]
+        elif cutoff is None:
             rows = runtime.queries.stock.levels(sku=encoded_sku, warehouse=warehouse, at_least=at_least)
         else:
             rows = list(stock_as_of(runtime.queries.event_log, cutoff, sku=encoded_sku, warehouse=warehouse))

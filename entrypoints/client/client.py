@@ -8,10 +8,10 @@ from datetime import datetime
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
-from orderwright.application.api import events, orders, returns, shipping, stock, submission
+from orderwright.application.api import bundles, events, orders, returns, shipping, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
-from orderwright.application.api.models import Order, Page, Stock
+from orderwright.application.api.models import Bundle, BundleChange, BundleComponent, Order, Page, Stock
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.commands.command import Command
@@ -242,12 +242,53 @@ class Client:
         because one warehouse can fill the backorders of another.
 
         Args:
-            sku: The product's SKU.
+            sku: The SKU of a product or a bundle. A bundle is available where all of its components are.
 
         Returns:
             The available units, in total and by warehouse. An unknown SKU has none.
         """
         return self._call(stock.get_stock, sku=sku)
+
+    def set_bundle(self, sku: str, components: Iterable[BundleComponent]) -> BundleChange:
+        """Define a bundle, or replace its components. Orders that were already accepted do not change.
+
+        Args:
+            sku: The bundle's SKU.
+            components: The products in one bundle.
+
+        Returns:
+            What changed, and the earlier orders that still wait for the SKU as an ordinary product.
+
+        Raises:
+            CommandRefused: The SKU has stock or is a component, or a component is invalid or is a bundle.
+        """
+        return self._call(bundles.set_bundle, sku=sku, components=list(components))
+
+    def list_bundles(self, *, limit: int = 50, cursor: str | None = None) -> Page[Bundle]:
+        """List the bundles and their components, sorted by SKU.
+
+        Args:
+            limit: The page size, up to 200.
+            cursor: The `next_cursor` of the previous page.
+
+        Returns:
+            One page of bundles.
+        """
+        return self._call(bundles.list_bundles, limit=limit, cursor=cursor)
+
+    def remove_bundle(self, sku: str) -> BundleChange:
+        """Remove a bundle, which makes its SKU an ordinary product. Orders that were already accepted do not change.
+
+        Args:
+            sku: The bundle's SKU.
+
+        Returns:
+            The change.
+
+        Raises:
+            NotFound: The SKU is not a bundle.
+        """
+        return self._call(bundles.remove_bundle, sku=sku)
 
     def print_labels(
         self, *order_ids: str, parcels: Iterable[str] = (), pick_list: bool = False, warehouse: str | None = None

@@ -45,6 +45,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "events": (_APPEND, _READ),
     "commands": (_APPEND, ""),
     "payment_bindings": (_APPEND, ""),
+    "bundles": (_ALL, ""),
     "label_documents": (_ALL, ""),
     "carrier_shipments": (_WRITE, ""),
     "installation": (_READ, ""),
@@ -71,7 +72,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "sealings": ("", ""),  # log of the batches in which personal data in old events was encrypted
     "watch_notes": (_WRITE, ""),  # alerts that `orderwright watch` has sent, so that a restart does not repeat them
     "idempotency_keys": (_ALL, ""),
-    "web_openings": (_APPEND, ""),  # audit log of access to personal data and of changes to users and API tokens
+    "web_openings": (_APPEND, ""),  # audit log of access to personal data and of changes to users, tokens and bundles
     **dict.fromkeys(_LOGIN_TABLES, (_ALL, "")),
     _KEYS_TABLE: (_WRITE, ""),
     "orderwright_migrations": (_READ, _READ),

@@ -57,6 +57,10 @@ class PostgresStock:
             connection.execute(_SQL["force_index_scans"])  # statistics are stale right after a large delivery
             return dict(connection.execute(_SQL["booked_quantities"], arguments, binary=True).fetchall())
 
+    def warehouses(self) -> Sequence[str]:
+        with self._connection() as connection:
+            return [warehouse for (warehouse,) in connection.execute(_SQL["warehouses"], prepare=False)]
+
     def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
         """Return a sorted page of the streams that have a snapshot."""
         return [

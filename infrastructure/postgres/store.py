@@ -6,7 +6,7 @@ The store also manages the job queue, because it must save an order's events and
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
@@ -17,6 +17,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.restore import Restore
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.audit_tables import PostgresAuditTables
+from orderwright.infrastructure.postgres.bundles import PostgresBundles
 from orderwright.infrastructure.postgres.database import (
     Connection,
     Database,
@@ -55,6 +56,7 @@ class PostgresStore(PostgresJobQueue):
         self._clock = _DatabaseClock()
         self._notifier = AppendNotifier()
         self.stock = PostgresStock(self._connection)
+        self.bundles = PostgresBundles(self._connection)
         self.payment_bindings = PostgresPaymentBindings(self._database)
         self.carrier_shipments = PostgresCarrierShipments(self._database)
         self.label_files = partial(PostgresLabelFiles, self._database)
@@ -212,6 +214,7 @@ class PostgresTransaction:
     def __init__(self, store: PostgresStore, connection: Connection) -> None:
         self._store = store
         self.connection = connection
+        self.bundles = PostgresBundles(lambda: nullcontext(connection))
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
         versions = streams or {}

@@ -1,6 +1,7 @@
 """Public exports of all event classes and related types, for use in your own event handlers."""
 
 from orderwright.application.feed.envelope import Envelope
+from orderwright.domain.bundles import BundleLine, Component
 from orderwright.domain.custom_steps.events import (
     CustomStepReturned,
     CustomStepSignaled,
@@ -169,6 +170,7 @@ __all__ = [
     "Authorized",
     "Backorder",
     "BackorderWithdrawn",
+    "BundleLine",
     "CallNotDone",
     "CancelReason",
     "CancellationRefused",
@@ -179,6 +181,7 @@ __all__ = [
     "CapturedExternally",
     "CheckRequested",
     "ClaimOpened",
+    "Component",
     "ContentsConfirmed",
     "CustomStepReturned",
     "CustomStepSignaled",

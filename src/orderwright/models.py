@@ -1,6 +1,10 @@
 """The results that `Client` returns."""
 
 from orderwright.application.api.models import (
+    Bundle,
+    BundleChange,
+    BundleComponent,
+    ComponentLine,
     DeadLetter,
     Document,
     Hold,
@@ -17,6 +21,10 @@ from orderwright.application.returns.queries import ReturnEntry, ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch, SkippedParcel
 
 __all__ = [
+    "Bundle",
+    "BundleChange",
+    "BundleComponent",
+    "ComponentLine",
     "Customer",
     "DeadLetter",
     "Document",

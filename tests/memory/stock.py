@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.stock import Stock, StockEvent
+from orderwright.domain.streams import warehouse_and_sku
 from orderwright.infrastructure.serialization import stock_snapshot
 
 
@@ -11,8 +12,12 @@ class MemoryStock:
     """A `StockStore` that reads events through `read`. Snapshots are serialized so callers cannot mutate them."""
 
     def __init__(
-        self, read: Callable[[Mapping[str, int]], Sequence[RecordedEvent]], is_done: Callable[[str], bool]
+        self,
+        read: Callable[[Mapping[str, int]], Sequence[RecordedEvent]],
+        is_done: Callable[[str], bool],
+        all_events: Callable[[], Sequence[RecordedEvent]],
     ) -> None:
+        self._all_events = all_events
         self._is_done = is_done
         self._read = read
         self._snapshots: dict[str, tuple[bytes, int]] = {}
@@ -40,3 +45,6 @@ class MemoryStock:
     def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
         rows = self._read({stream: 0 for stream, command_id in command_ids.items() if self._is_done(command_id)})
         return {row.stream: row.event.quantity for row in rows if row.meta.command_id == command_ids[row.stream]}
+
+    def warehouses(self) -> Sequence[str]:
+        return sorted({warehouse_and_sku(recorded.stream)[0] for recorded in self._all_events()})

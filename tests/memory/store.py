@@ -15,6 +15,7 @@ from orderwright.domain.errors import Poison
 from orderwright.domain.process.restore import Restore
 from orderwright.infrastructure.serialization import codec
 from tests.memory.append_results import StoreLookups, compute_results
+from tests.memory.bundles import MemoryBundles
 from tests.memory.event_feed import MemoryFeed
 from tests.memory.event_log import EventLog
 from tests.memory.job_queue import MemoryJobQueue
@@ -33,7 +34,8 @@ class MemoryStore(MemoryJobQueue):
         super().__init__(changes, clock, random)
         self._log = EventLog(changes, clock)
         self.restore: Restore | None = None
-        self.stock = MemoryStock(self.read, self._log.is_done)
+        self.stock = MemoryStock(self.read, self._log.is_done, self._stock_events)
+        self.bundles = MemoryBundles()
 
     def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         _validate(units, holder)
@@ -92,6 +94,10 @@ class MemoryStore(MemoryJobQueue):
         """End all leases, so unreleased runs become orphans immediately."""
         self.end_all_leases()
 
+    def _stock_events(self) -> Sequence[RecordedEvent]:
+        with self._changes.atomic():
+            return self._log.read_all(0, None, self._log.last_position(), "stock")
+
     def _write(self, request: AppendRequest) -> None:
         for stream, event in request.events:
             self._log.append(stream, event, request.meta)
@@ -104,6 +110,7 @@ class MemoryTransaction:
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
+        self.bundles = store.bundles
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
         """Read the streams. The store's lock already covers all keys."""

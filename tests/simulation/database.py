@@ -84,14 +84,15 @@ class Database:
         return result
 
 
-class StockProxy:
-    """Proxy for `store.stock` that runs each method as a statement."""
+class PartProxy:
+    """Proxy for a part of the store, such as `store.stock`, that runs each method as a statement."""
 
-    def __init__(self, connection: "Connection") -> None:
+    def __init__(self, connection: "Connection", part: str) -> None:
         self._connection = connection
+        self._part = part
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._connection, f"stock.{name}")
+        return getattr(self._connection, f"{self._part}.{name}")
 
 
 class Connection:
@@ -108,7 +109,11 @@ class Connection:
 
     @property
     def stock(self) -> Any:
-        return StockProxy(self)
+        return PartProxy(self, "stock")
+
+    @property
+    def bundles(self) -> Any:
+        return PartProxy(self, "bundles")
 
     def now(self) -> datetime:
         return self._database.time()

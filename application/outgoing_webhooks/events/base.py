@@ -1,12 +1,13 @@
 """The declaration of a webhook event type, and the payload parts that several features share."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from msgspec import Struct
 
 from orderwright.application.feed.envelope import Envelope
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
@@ -29,13 +30,19 @@ class EventType:
     build: Callable[[Envelope[Any], Any], Struct | None]
 
 
-class Line(Struct, frozen=True):
-    """Units of one order line. `line` counts from 1, and `line_id` is the shop's own ID, if it submitted one."""
+class Line(Struct, frozen=True, omit_defaults=True):
+    """Units of one order line. `line` counts from 1, and `line_id` is the shop's own ID, if it submitted one.
+
+    Complete bundles appear as the line that was ordered. Only a single component, such as a returned part, has
+    `bundle_line` and `bundle_line_id`, which identify its bundle.
+    """
 
     line: int
     line_id: str | None
     sku: str
     quantity: int
+    bundle_line: int | None = None
+    bundle_line_id: str | None = None
 
 
 class OrderPayload(Struct, frozen=True, kw_only=True):
@@ -44,12 +51,22 @@ class OrderPayload(Struct, frozen=True, kw_only=True):
     original_order_id: str | None = None
 
 
-def payload_lines(units: Iterable[Units], view: OrderView) -> list[Line]:
-    lines = {line.number: line for line in view.order.placed.lines} if view.order.placed else {}
-    return [
-        Line(unit.line, lines[unit.line].line_id or None, decode_id(lines[unit.line].sku), unit.quantity)
-        for unit in units
-    ]
+def payload_lines(units: Sequence[Units], view: OrderView) -> list[Line]:
+    lines, result = view.order.placed.lines_by_number() if view.order.placed else {}, []
+    for unit in as_ordered(view.order.placed.bundles if view.order.placed else (), units):
+        line = lines[unit.line]
+        bundle_id = lines[line.bundle].line_id if line.bundle in lines else ""
+        result.append(
+            Line(
+                unit.line,
+                line.line_id or None,
+                decode_id(line.sku),
+                unit.quantity,
+                line.bundle or None,
+                bundle_id or None,
+            )
+        )
+    return result
 
 
 def carrier_name(name: str | None) -> str | None:

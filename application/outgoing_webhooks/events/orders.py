@@ -49,7 +49,10 @@ class ClosedOrder(OrderPayload, frozen=True):
 
 def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> AcceptedOrder:
     placed = envelope.event
-    lines = [Line(line.number, line.line_id or None, line.sku, line.quantity) for line in placed.lines]
+    lines = [
+        Line(line.number, line.line_id or None, line.sku, line.quantity, line.bundle or None)
+        for line in placed.ordered_lines()
+    ]
     return AcceptedOrder(placed.order_id, placed.total.amount, placed.total.currency, lines)
 
 

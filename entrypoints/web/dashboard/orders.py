@@ -27,6 +27,7 @@ from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 from orderwright.application.submission import parse_ship_to
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
@@ -87,7 +88,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "detail": order,
         "changes": changes(before, order) if as_of else [],
         "actions": [] if as_of else _possible_actions(order),
-        "cancelled": by_line(view.order.cancelled),
+        "cancelled": by_line(as_ordered(require_placed(view).bundles, view.order.cancelled)),
         "claimable": [
             number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
         ],
@@ -115,7 +116,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
         "customer": order.person if context.reveals_personal_data() else None,
-        "cancellable": form_lines(order, _cancellable_units(order.view)),
+        "cancellable": form_lines(order, _cancellable_units(order.view), components=False),
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
         "shipping": require_placed(order.view).shipping.amount,
@@ -166,12 +167,23 @@ def _cancellable_units(view: OrderView) -> Counter[int]:
     return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 
-def form_lines(order: OrderDetail, quantities: Counter[int]) -> list[dict[str, Any]]:
-    """Describe the order lines that a form offers, with their available quantities."""
+def form_lines(
+    order: OrderDetail, quantities: Counter[int], *, bundles: bool = True, components: bool = True
+) -> list[dict[str, Any]]:
+    """Describe the order lines that a form offers, with their available quantities. Components follow their bundle."""
+    placed = require_placed(order.view)
+    whole = {bundle.line.number: bundle.whole_in(quantities) for bundle in placed.bundles if bundles}
+    lines, offered = placed.lines_by_number(), quantities + Counter(whole)
     return [
-        {"number": line.number, "sku": decode_id(line.sku), "name": line.name, "quantity": quantities[line.number]}
-        for line in order.lines
-        if quantities[line.number]
+        {
+            "number": line.number,
+            "sku": decode_id(line.sku),
+            "name": line.name,
+            "quantity": offered[line.number],
+            "part_of": decode_id(lines[line.bundle].sku) if line.bundle in lines else "",
+        }
+        for line in sorted(lines.values(), key=lambda line: (line.bundle or line.number, line.number))
+        if offered[line.number] and (components or line.bundle not in whole)
     ]
 
 

@@ -68,7 +68,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "order_id": order_id,
         "view": view,
         "number": number,
-        "lines": form_lines(order, quantities),
+        "lines": form_lines(order, quantities, bundles=name not in {"receive_return", "resolve_parcel"}),  # prefilled
         "unbilled": unbilled,
         "is_late": not unbilled and bool(quantities - eligibility.units_within_window(view, window, handler.now())),
         "window_days": window.days,

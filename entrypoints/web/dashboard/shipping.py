@@ -74,8 +74,11 @@ def shipped_form(name: str, context: RequestContext, number: int, order_id: str)
     """Show the form for a shipment. It also offers the units that were removed from the parcel, which may have left."""
     view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
     state = require_parcel(view, number)
-    data = {"parcel": _row(pick_list_entry(view, number, REDACTED, state.reportable_units())), "state": state}
-    return Page(f"forms/{name}.html", data)
+    parcel = pick_list_entry(view, number, REDACTED, state.reportable_units())
+    components = {line for bundle in parcel.bundles for line in bundle[4]}
+    goods = [line for line in parcel.goods if line[0] not in components] + [bundle[:4] for bundle in parcel.bundles]
+    lines = _row(parcel._replace(goods=sorted(goods)))["goods"]
+    return Page(f"forms/{name}.html", {"parcel": _row(parcel), "state": state, "lines": lines})
 
 
 def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:

@@ -54,7 +54,7 @@ class Overview(Projection):
             (line.sku, envelope.position)
             for envelope in events
             if envelope.kind is OrderPlaced
-            for line in envelope.event.lines
+            for line in envelope.event.lines_by_number().values()
         }:
             store.insert(self.skus, sorted(skus))
         if decisions := [

@@ -37,3 +37,11 @@ CROSS JOIN LATERAL (
 
 -- name: force_index_scans
 SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)
+
+-- name: warehouses
+WITH RECURSIVE found(prefix) AS ( -- one index lookup per warehouse; ',' follows '+', and '.' follows '-'
+    SELECT 'stock-'::text COLLATE "C"
+    UNION ALL
+    SELECT (SELECT split_part(min(e.stream), '+', 1) FROM events e WHERE e.stream > f.prefix || ',' AND e.stream < 'stock.')
+    FROM found f WHERE f.prefix IS NOT NULL)
+SELECT substr(prefix, 7) FROM found WHERE prefix > 'stock-'

@@ -1,0 +1,1 @@
+"""Define bundles, and derive their stock from that of their components."""

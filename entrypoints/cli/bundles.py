@@ -1,0 +1,142 @@
+"""`orderwright bundles`: define the products that are sold under one SKU and shipped as their components."""
+
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.application.stock_and_cancellation_csv import parse_units
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.write_command_options import DryRun, checked_id
+
+if TYPE_CHECKING:
+    from orderwright.application.api.models import BundleComponent
+
+app = group("bundles", "Define the products that are sold under one SKU and shipped as their components.")
+
+COLUMNS = ["bundle", "component", "quantity", "price_weight", "name"]
+MAX_LISTED_ORDERS = 10
+_WEIGHT_HELP = (
+    "the value of one unit of a component, such as its price in cents; the bundle's price is split in proportion. "
+    "Give one for every component, or none to value all units equally"
+)
+
+
+@command(app, "set")
+def set_bundles(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    sku: Annotated[str | None, typer.Argument(metavar="SKU", help="the bundle's SKU; omit with --file")] = None,
+    components: Annotated[
+        list[str] | None,
+        typer.Option("--component", metavar="SKU:QUANTITY", help="a product and its units in one bundle (repeatable)"),
+    ] = None,
+    weights: Annotated[
+        list[str] | None, typer.Option("--price-weight", metavar="SKU:WEIGHT", help=_WEIGHT_HELP)
+    ] = None,
+    names: Annotated[
+        list[str] | None,
+        typer.Option("--name", metavar="SKU:NAME", help="a component's name for packing slips and customs"),
+    ] = None,
+    file: Annotated[
+        Path | None,
+        typer.Option(
+            help="CSV file with one row per component and the columns `bundle`, `component`, `quantity` and, "
+            "optionally, `price_weight` and `name`",
+            exists=True,
+        ),
+    ] = None,
+    dry_run: DryRun = False,
+) -> None:
+    """Define a bundle, or replace its components. Orders that were already accepted do not change.
+
+    A file sets all of its bundles or, after an error, none. Bundles that it does not list remain.
+    """
+    from orderwright.application.bundles.catalog import BundleCatalog
+    from orderwright.application.bundles.csv_file import read_bundles
+
+    if file is not None and not (sku or components or weights or names):
+        bundles, warnings = read_bundles(file)
+    elif file is None and sku and components:
+        bundles, warnings = {checked_id(sku, "SKU"): _components(components, weights or [], names or [])}, []
+    else:
+        raise Usage("specify either SKU with at least one --component, or --file")
+    for warning in warnings:
+        cli.echo(warning)
+    with cli.runtime() as runtime:
+        catalog = BundleCatalog(runtime.storage.store(), [warehouse.id for warehouse in runtime.settings.warehouses])
+        changes = catalog.set(bundles, actor=current_actor(), dry_run=dry_run)
+    for change, parts in zip(changes, bundles.values(), strict=True):
+        contents = ", ".join(f"{part.quantity} x {part.sku}" for part in parts)
+        cli.echo(f"{'dry run: ' if dry_run else ''}bundle {change.sku} {change.status}: {contents}")
+        if orders := change.waiting_orders:
+            cli.echo(
+                f"warning: {len(orders)} earlier order(s) wait for {change.sku} as an ordinary product, such as "
+                f"{', '.join(orders[:MAX_LISTED_ORDERS])}. Cancel them, or receive assembled units for them"
+            )
+
+
+@command(app, "list", data=True)
+def list_bundles(cli: Cli) -> None:
+    """List the bundles, with one row per component. `bundles set --file` accepts the CSV output."""
+    from orderwright.application.api.bundles import to_models
+
+    with cli.runtime() as runtime:
+        bundles = list(to_models(list(runtime.storage.store().bundles.page().items())))
+    rows = [(bundle.sku, *asdict(part).values()) for bundle in bundles for part in bundle.components]
+    empty = "no bundles: define one with `orderwright bundles set SKU --component SKU:QUANTITY`"
+    cli.rows([dict(zip(COLUMNS, row, strict=True)) for row in rows], COLUMNS, empty=empty)
+
+
+@command(app, "remove")
+def remove(
+    cli: Cli, sku: Annotated[str, typer.Argument(metavar="SKU", help="the bundle's SKU")], *, dry_run: DryRun = False
+) -> None:
+    """Remove a bundle. Orders that were already accepted do not change."""
+    from orderwright.application.bundles.catalog import BundleCatalog
+
+    sku = checked_id(sku, "SKU")
+    with cli.runtime() as runtime:
+        BundleCatalog(runtime.storage.store()).remove(sku, actor=current_actor(), dry_run=dry_run)
+    cli.echo(f"{'dry run: ' if dry_run else ''}bundle {sku} removed: new orders need stock of {sku} itself")
+
+
+def _components(components: list[str], weights: list[str], names: list[str]) -> "list[BundleComponent]":
+    from orderwright.application.api.models import BundleComponent
+
+    parts = []
+    for text in components:
+        sku, _, quantity = text.rpartition(":")
+        if not sku:
+            raise Usage(f"--component {text}: expected SKU:QUANTITY, such as CUP:2")
+        parts.append(
+            BundleComponent(sku=checked_id(sku, "--component"), quantity=_number(quantity, "--component", text))
+        )
+    for text in weights:
+        index, weight = _find(parts, "--price-weight", text)
+        parts[index] = replace(parts[index], price_weight=_number(weight, "--price-weight", text))
+    for text in names:
+        index, name = _find(parts, "--name", text)
+        parts[index] = replace(parts[index], name=name)
+    return parts
+
+
+def _find(parts: "list[BundleComponent]", flag: str, text: str) -> tuple[int, str]:
+    """Return the index of the component that `SKU:VALUE` names, and the value. Both may contain colons."""
+    matches = [(len(part.sku), index) for index, part in enumerate(parts) if text.startswith(f"{part.sku}:")]
+    if not matches:
+        raise Usage(f"{flag} {text}: expected the SKU of a --component, a colon and the value")
+    length, index = max(matches)
+    return index, text[length + 1 :]
+
+
+def _number(number: str, flag: str, text: str) -> int:
+    try:
+        return parse_units(number, "the number")
+    except CommandRefused as error:
+        raise Usage(f"{flag} {text}: {error.reason}") from None
