@@ -39,7 +39,7 @@ def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleCompo
             )
         for name in (name for name in unrecognized if name not in ignored):
             ignored.add(name)
-            table.warn(f"the column {name[:40]!r} was ignored; only `price_weight` sets the price split")
+            table.warn(f"the column {name[:40]!r} was ignored; the optional columns are `price_weight` and `name`")
         bundle, sku = (decode_id(parse_id(cells[name], name, location)) for name in ("bundle", "component"))
         if (bundle, sku) in seen:
             raise CommandRefused(

@@ -43,7 +43,7 @@ from orderwright.application.engine.replacement_order_holds import read_replacem
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, Transaction
+from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, StockTransaction
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
@@ -149,7 +149,7 @@ class CommandHandler:
     def _change_order(
         self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta, expect: Effect | None
     ) -> CommandResult:
-        target: TransactionalStore | Transaction = self.store
+        target: TransactionalStore | StockTransaction = self.store
         own = sorted(command.stock_streams(view))
         others = {stream: at_other_warehouses(stream, self.warehouses) for stream in own if command.adds_stock}
         streams, orders = sorted(set(own).union(*others.values())), [view.order_id, *context.linked]
@@ -161,7 +161,7 @@ class CommandHandler:
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
             if others:
-                refuse_bundle_stock(transaction.bundles, context.stock, streams, change.events)
+                refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
             waiting = _waiting_orders(context.stock, others) if others else []
             result = _order_result(command, change, waiting, context)
             _require_effect(result.effect, expect)

@@ -97,9 +97,12 @@ class DemoRun:
         return self._summarize(runtime, users, time.monotonic() - started_at)
 
     def _stock_warehouses(self, users: SimulatedUsers) -> None:
-        units = users.deliver(scenario.first_delivery(self._orders), 1)
+        users.define_bundles()
+        delivery = scenario.first_delivery(self._orders)
+        units, skus = users.deliver(delivery, 1), {sku for _, sku in delivery}
         self._display.echo(
-            f"stocked two warehouses with {units:,} units of {len(list(northwind.stock_receipts()))} SKUs"
+            f"stocked two warehouses with {units:,} units of {len(skus)} SKUs; "
+            f"{', '.join(scenario.BUNDLES)} is sold as a bundle"
         )
 
     def _start(self, runtime: Runtime) -> None:

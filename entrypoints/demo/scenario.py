@@ -15,6 +15,9 @@ EUROPE = ("AT", "BE", "CH", "DE", "DK", "ES", "FI", "FR", "GB", "IE", "IT", "NO"
 ROTTERDAM, SEATTLE = "ROTTERDAM", "SEATTLE"
 WAREHOUSES: Mapping[str, tuple[str, ...]] = {ROTTERDAM: EUROPE, SEATTLE: AMERICAS}
 
+BUNDLES: Mapping[str, Mapping[str, int]] = {"NW-19": {"BISCUIT-TIN": 1, "BISCUIT-PACK": 2}}
+"""The demo sells one Northwind product as a bundle. Its components are not part of the Northwind data."""
+
 FIRST_SHARE = 0.7
 SECOND_SHARE = 0.4
 CANCEL_EVERY = 97
@@ -108,5 +111,6 @@ def _share_of_demand(orders: Iterable[Mapping[str, Any]], share: float) -> Deliv
     for order in orders:
         warehouse = SEATTLE if order["ship_to"]["country"] in AMERICAS else ROTTERDAM
         for line in order["lines"]:
-            demand[warehouse, line["sku"]] += line["quantity"]
+            for sku, quantity in BUNDLES.get(line["sku"], {line["sku"]: 1}).items():
+                demand[warehouse, sku] += quantity * line["quantity"]
     return {key: max(1, round(units * share)) for key, units in sorted(demand.items())}

@@ -3,6 +3,8 @@
 from collections.abc import Iterable
 from datetime import timedelta
 
+from orderwright.application.api.models import BundleComponent
+from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
@@ -15,7 +17,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.demo.scenario import AFTER_SALES, Delivery, after_sales_action, hold_action
+from orderwright.entrypoints.demo.scenario import AFTER_SALES, BUNDLES, Delivery, after_sales_action, hold_action
 
 REVIEW_DELAY = timedelta(seconds=2)
 
@@ -36,6 +38,14 @@ class SimulatedUsers:
             "left to expire": 0,
             **dict.fromkeys(AFTER_SALES, 0),
         }
+
+    def define_bundles(self) -> None:
+        """Set the recipes of the scenario's bundles."""
+        recipes = {
+            bundle: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in components.items()]
+            for bundle, components in BUNDLES.items()
+        }
+        BundleCatalog(self._handler.store, self._handler.warehouses).set(recipes, actor="demo")
 
     def deliver(self, delivery: Delivery, number: int) -> int:
         """Receive a delivery and return its number of units."""

@@ -413,6 +413,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
     "ParcelDetailsSet": {**SHAPES["ParcelDetailsSet"], "service?": "nonblank", "export_exemption?": "nonblank"},
     "SentAnyway": {**SENT, "units": [UNITS]},
+    "ShortPicked": {**SHAPES["ShortPicked"], "intact?": [UNITS]},
     "AssignmentReduced": {**SHAPES["AssignmentReduced"], "delays_parcels?": "flag", "excludes?": {"warehouse", "skus"}},
     "PickStarted": {**SHAPES["PickStarted"], "address?": "count"},
     "ReturnRequested": {**SHAPES["ReturnRequested"], "unbilled?": "flag"},
@@ -449,7 +450,15 @@ SHAPES_5: dict[str, dict[str, Any]] = {
         "shop_order_number?": "nonblank",
     }
 }
-SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5}
+_COMPONENT = {"sku": "key", "quantity": "count", "price_weight?": "amount", "name?": "nonblank"}
+SHAPES_6: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {
+        **SHAPES_5["OrderPlaced"],
+        "lines": [{**LINE_2, "bundle?": "count"}],
+        "bundles?": [{"line": LINE_2, "components": [_COMPONENT], "first": "count"}],
+    }
+}
+SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}
 META = {
     "command_id": "nonblank",
     "causation_id": "text",

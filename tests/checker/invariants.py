@@ -4,6 +4,7 @@ from collections.abc import Callable
 from functools import partial
 
 from tests.checker import (
+    bundles,
     causality,
     circuit_breakers,
     clients,
@@ -96,6 +97,7 @@ def _payment_and_stock_invariants(expect: Expect) -> list[Invariant]:
         Invariant("K14", "allocations and backorders match open orders", inventory.allocations_match_orders),
         Invariant("K15", "no order ships more than was ordered", _combine(inventory.no_order_is_overshipped, *numbers)),
         Invariant("K41", "a parcel ships once, and not while held or cancelled", warehouse.parcels_ship_once),
+        Invariant("K45", "bundles add up, and no partial bundle ships", bundles.bundles_stay_whole),
     ]
 
 

@@ -33,6 +33,7 @@ def short_picks_are_written_off(evidence: Evidence) -> Findings:
             model.apply(event)
             if event.type == "ShortPicked":
                 missing.update(model.parcel_of(event).by_stream(event.data["units"]))
+                missing.subtract(model.parcel_of(event).by_stream(event.data.get("intact", [])))
     for event in evidence.of_type("StockAdjusted"):
         written_off[event.stream] -= min(event.data["quantity"], 0)
     for stream, quantity in (missing - written_off).items():

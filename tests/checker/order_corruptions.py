@@ -130,6 +130,15 @@ def the_lines_do_not_add_up_to_the_total(run: MutableEvidence) -> None:
         placed["lines"][0]["amount"] -= 1
 
 
+def a_part_of_a_bundle_shipped(run: MutableEvidence) -> None:
+    """Declare the lines of the order that shipped in two parcels to be the components of one bundle."""
+    placed = run.event("OrderPlaced", "A2-split")["data"]
+    number, parts = len(placed["lines"]) + 1, [{"sku": n["sku"], "quantity": n["quantity"]} for n in placed["lines"]]
+    line = {"number": number, "sku": "set", "quantity": 1, "amount": sum(n["amount"] for n in placed["lines"])}
+    placed["lines"] = [{**component, "bundle": number} for component in placed["lines"]]
+    placed["bundles"] = [{"line": line, "components": parts, "first": 1}]
+
+
 def a_parcel_was_captured_twice(run: MutableEvidence) -> None:
     row = run.ledger_row("captures", order_id="A1-simple")
     run.ledger["captures"].append({**row, "reference": "cap_again", "key": "A1-simple+1:capture:2"})
@@ -343,6 +352,7 @@ ORDER_CORRUPTIONS: list[tuple[str, Corruption]] = [
     ("K14", a_closed_order_still_waits_in_the_queue),
     ("K15", a_plan_covers_more_than_was_ordered),
     ("K15", two_parcels_have_one_tracking_number),
+    ("K45", a_part_of_a_bundle_shipped),
     ("K16", a_projection_counted_twice),
     ("K16", a_projection_missed_an_event),
     ("K16", a_projection_has_an_extra_row),

@@ -6,6 +6,7 @@ from datetime import datetime
 from hashlib import sha256
 from typing import Any
 
+from tests.checker.bundles import ordered_lines
 from tests.checker.event_log import NON_ORDER_CATEGORIES
 from tests.checker.evidence import Event, Evidence, MissingEvidence, Row
 from tests.checker.reference_model import OrderModel, fold, fold_stock
@@ -114,7 +115,7 @@ def _summary(model: OrderModel) -> Row:
         "captured": sum(model.captured.values()),
         "voided": model.voided,
         "refunded": model.refunded,
-        "lines": len(placed["lines"]),
+        "lines": len(ordered_lines(placed)),
         "units": model.ordered.total(),
         "units_cancelled": model.cancelled.total(),
         "units_backordered": sum(item["units"]["quantity"] for item in model.backorders),

@@ -10,6 +10,7 @@
 
 from collections import Counter, defaultdict
 
+from tests.checker.bundles import in_lines_of
 from tests.checker.evidence import Event, Evidence
 from tests.checker.reference_model import OrderModel, by_line, fold
 from tests.checker.verdict import Findings
@@ -80,7 +81,10 @@ def _compensation(evidence: Evidence, order_id: str, replacements: list[str]) ->
     for other in replacements:
         settlements = [e.data for e in evidence.orders[other] if e.type == "ReturnSettled"]
         given_up = by_line(item for data in settlements if data["resolution"] != "none" for item in data["units"])
-        compensated += fold(other, evidence.orders[other]).ordered - given_up
+        replacement = fold(other, evidence.orders[other])
+        sent = in_lines_of(model.placed, replacement.placed, replacement.ordered - given_up)
+        unpriced = {line["number"] for line in replacement.placed["lines"] if "bundle" in line} - model.ordered.keys()
+        compensated += Counter({line: quantity for line, quantity in sent.items() if line not in unpriced})
     if excess := compensated - model.shipped():
         yield order_id, f"compensated: {dict(excess)} more than shipped"
 
@@ -93,7 +97,9 @@ def _replacements(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
             expected = (event.subject, event.data["number"], paid_by.get(event.subject, event.subject))
             if (link.get("order_id"), link.get("number"), link.get("paid_order_id")) != expected:
                 yield order_id, f"replacement: is not linked to {expected}"
-            elif model.ordered != by_line(event.data["units"]):
+            elif in_lines_of(evidence.orders[event.subject][0].data, model.placed, model.ordered) != by_line(
+                event.data["units"]
+            ):
                 yield order_id, "replacement: has other quantities than its return"
             elif model.placed["total"]["amount"] or model.authorized:
                 yield order_id, "replacement: is charged"
@@ -117,7 +123,8 @@ def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
         if credit is None or credit.subject != paid:
             yield event.subject, f"amount: return {event.data['number']} has no credit on {paid}"
             continue
-        placed, units = evidence.orders[paid][0].data, by_line(event.data["units"])
+        placed = evidence.orders[paid][0].data
+        units = in_lines_of(placed, evidence.orders[event.subject][0].data, by_line(event.data["units"]))
         price = sum(line["amount"] * units[line["number"]] // line["quantity"] for line in placed["lines"])
         due = (
             price

@@ -4,6 +4,7 @@ import json
 from collections import Counter
 from hashlib import sha256
 
+from tests.checker.bundles import ordered_lines
 from tests.checker.decryption import Keys
 from tests.checker.evidence import Evidence, Row
 from tests.checker.reference_model import fold
@@ -88,7 +89,9 @@ def _personal_fields(order: Row) -> Row:
 
 def _stored_fields(placed: Row) -> Row:
     return {
-        "lines": [(line["sku"], line["quantity"], line["amount"], line.get("name", "")) for line in placed["lines"]],
+        "lines": [
+            (line["sku"], line["quantity"], line["amount"], line.get("name", "")) for line in ordered_lines(placed)
+        ],
         "shipping": placed["shipping"]["amount"],
         "total": placed["total"]["amount"],
         "currency": placed["total"]["currency"],

@@ -106,6 +106,17 @@ def test_undelivered_parcels_are_reshipped_refunded_or_closed(shop):
     assert shop.order("A-1001").refunded == 3500
 
 
+def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
+    [block] = ORDERS.shell_blocks_under("Sell bundles")
+    assert "TEA-SET" in shop.run(block)
+    assert shop.client.get_stock("TEA-SET").available == 50
+    shop.run(f"{block.splitlines()[0]} {ORDERS.span('--price-weight')}")
+    shop.submit("A-1001", lines=[{"sku": "TEA-SET", "quantity": 1, "amount": 2850}], total=2850)
+    order = shop.order("A-1001")
+    assert [(part.sku, part.amount) for part in order.lines[0].components] == [("CUP-BLUE", 2400), ("TEA", 450)]
+    assert (order.outcome, order.captured) == ("delivered", 2850)
+
+
 def test_a_return_label_is_saved_as_a_file(shop):
     shop.submit("A-1001")
     shop.run(*RETURNS.shell_blocks_under("Return labels"))

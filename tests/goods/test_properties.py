@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright.domain.order import Order
-from orderwright.domain.process import scheduling
+from orderwright.domain.process import mark_shipped, scheduling, warehouse_selection
 from orderwright.domain.process.steps import departures, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import PhysicalWarehouse
@@ -13,8 +13,8 @@ from tests.goods.warehouse import PhysicalWarehouse
 STEPS = 40
 
 
-def violations(seed):
-    warehouse = PhysicalWarehouse(seed)
+def violations(seed, *, bundles=False):
+    warehouse = PhysicalWarehouse(seed, bundles=bundles)
     with closing(warehouse.shop):
         warehouse.run(STEPS)
         return warehouse.violations(), warehouse.log
@@ -46,3 +46,23 @@ def test_the_records_follow_the_goods(seed):
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected):
     monkeypatch.setattr(owner, name, bug)
     assert any(text.startswith(expected) for seed in range(200) for text in violations(seed)[0])
+
+
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 30))])
+def test_the_records_follow_the_goods_of_bundles(seed):
+    found, log = violations(seed, bundles=True)
+    assert not found, "\n".join([*found, *log])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "bug"),
+    [
+        (stock_losses, "rest_of_bundles", lambda *_: ()),
+        (warehouse_selection, "_allocate_with_bundles", lambda *given: warehouse_selection._allocate_from(*given[:3])),
+    ],
+)
+def test_the_model_finds_a_partial_bundle(monkeypatch, owner, name, bug):
+    monkeypatch.setattr(owner, name, bug)
+    monkeypatch.setattr(mark_shipped, "require_whole", lambda *_: None)  # it would refuse the report of such a parcel
+    assert any(text.startswith("partial") for seed in range(200) for text in violations(seed, bundles=True)[0])

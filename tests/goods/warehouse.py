@@ -17,15 +17,23 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.capture_amounts import gross_value
 from orderwright.domain.process.order_problems import Kind, order_items
-from orderwright.domain.values import by_line
+from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.returns.shop import WAREHOUSES, ReturnsShop
 
-SKUS = {1: "cup", 2: "pot"}
+SKUS = ("cup", "pot")
+SET = (Component(sku="pot", quantity=1), Component(sku="cup", quantity=2))
+WITH_SETS = (
+    OrderLine(number=1, sku="set", quantity=2, amount=3001),
+    OrderLine(number=2, sku="cup", quantity=1, amount=999),
+)
+"""The lines of an order with two sets, whose components are lines 3 and 4. It has the total of the other orders."""
+LINE_SKUS = {False: {1: "cup", 2: "pot"}, True: {2: "cup", 3: "pot", 4: "cup"}}
 POLL_INTERVAL = timedelta(minutes=10)
 GOODS_KINDS = {Kind.PARCEL_CHECK, Kind.STOCK_CHECK, Kind.SHIPPED_AFTER_CANCEL}
 
@@ -73,8 +81,9 @@ class Carrier:
 
 
 class PhysicalWarehouse:
-    def __init__(self, seed):
+    def __init__(self, seed, *, bundles=False):
         self.random, self.shop = Random(seed), ReturnsShop()
+        self.bundles, self.skus = bundles, LINE_SKUS[bundles]
         self.shelves = Counter[tuple[str, str]]()
         self.orders, self.boxes, self.log, self.resolved = [], [], [], set()
         self.carrier = Carrier(self.shop, seed)
@@ -98,7 +107,10 @@ class PhysicalWarehouse:
         self.orders.append(f"o{len(self.orders) + 1}")
         policy = self.random.choice(list(ShippingPolicy))
         self.log.append(f"submit {self.orders[-1]} {policy}")
-        self.shop.submit(self.orders[-1], policy=policy)
+        lines, bundles = expand_lines(WITH_SETS, {"set": SET}, 3)
+        self.shop.submit(
+            self.orders[-1], policy=policy, **({"lines": lines, "bundles": bundles} if self.bundles else {})
+        )
 
     def receive(self):
         (warehouse, sku), quantity = self._shelf(), self.random.randint(1, 4)
@@ -146,8 +158,11 @@ class PhysicalWarehouse:
             return
         order_id, number, parcel = self.random.choice(listed)
         box = Box(order_id, number, parcel.created.warehouse, by_line(parcel.units), parcel.tracking)
-        on_shelf = Counter({line: self.shelves[box.warehouse, sku] for line, sku in SKUS.items()})
-        if missing := box.lines - on_shelf:
+        on_shelf, missing = self.shelves.copy(), Counter()
+        for line, quantity in box.lines.items():
+            missing += {line: quantity - max(0, on_shelf[box.warehouse, self.skus[line]])}
+            on_shelf[box.warehouse, self.skus[line]] -= quantity
+        if missing:
             for other in self.boxes:  # a short pick also writes off the unallocated stock
                 other.at_dock |= not other.left and self._parcel(other).stood_down
             self._do(c.ReportShortPick(order_id, parcel=number, lines=dict(missing), additional=True))
@@ -187,6 +202,7 @@ class PhysicalWarehouse:
     def violations(self):
         found = [f"reconcile: {difference}" for difference in reconcile_stock(self.shop.store)]
         found += [f"dead letter: {job}" for job in self.shop.store.runs() if job.state == "dead"]
+        found += [f"partial: {box} has a part of a set" for box in self.boxes if box.lines[4] != 2 * box.lines[3]]
         listed = set(self.resolved)
         for order_id in self.orders:
             view = self.shop.view(order_id)
@@ -194,7 +210,7 @@ class PhysicalWarehouse:
             listed |= self._listed_stock(view, items)
             found += self._order_violations(view, is_listed=bool(items))
         for warehouse in WAREHOUSES:
-            for sku in SKUS.values():
+            for sku in SKUS:
                 recorded, physical = self.shop.stock(sku, warehouse).on_hand, self.shelves[warehouse, sku]
                 if recorded != physical and (warehouse, sku, recorded > physical) not in listed:
                     found.append(f"stock: {recorded} x {sku} recorded at {warehouse}, {physical} on the shelf")
@@ -205,7 +221,7 @@ class PhysicalWarehouse:
         return {
             (view.fulfillments[int(item.key.split("-")[1])].created.warehouse, sku, is_too_high)
             for item in items
-            for sku in SKUS.values()
+            for sku in SKUS
             for is_too_high in ([False] if item.kind is Kind.SHIPPED_AFTER_CANCEL else [False, True])
             if sku in item.problem
         }
@@ -241,7 +257,7 @@ class PhysicalWarehouse:
         return None
 
     def _shelf(self):
-        return self.random.choice(WAREHOUSES), self.random.choice(list(SKUS.values()))
+        return self.random.choice(WAREHOUSES), self.random.choice(SKUS)
 
     def _choose(self, condition):
         boxes = [box for box in self.boxes if condition(box)]
@@ -252,4 +268,4 @@ class PhysicalWarehouse:
 
     def _move(self, box, sign):
         for line, quantity in box.lines.items():
-            self.shelves[box.warehouse, SKUS[line]] += sign * quantity
+            self.shelves[box.warehouse, self.skus[line]] += sign * quantity

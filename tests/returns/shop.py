@@ -20,7 +20,24 @@ from tests.support.faulty_stores import FaultyMemory
 from tests.support.shop import RecordingGateway, Shop, order_placed_request, step_once
 
 WAREHOUSES = ("north", "south")
-INVARIANTS = {"K4", "K6", "K7", "K10", "K11", "K12", "K13", "K14", "K15", "K37", "K40", "K41", "K42", "K43", "K44"}
+INVARIANTS = {
+    "K4",
+    "K6",
+    "K7",
+    "K10",
+    "K11",
+    "K12",
+    "K13",
+    "K14",
+    "K15",
+    "K37",
+    "K40",
+    "K41",
+    "K42",
+    "K43",
+    "K44",
+    "K45",
+}
 """The invariants that need only the events and the payment ledger."""
 
 

@@ -12,6 +12,7 @@ from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.jobs import DesiredJob, Step
+from orderwright.domain.process.steps import stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory import store
@@ -41,6 +42,7 @@ class Mutation:
     kinds: frozenset[str]
     key_window_s: float = LONG_WINDOW_S
     sender: Literal["carrier", "service", "person"] = "carrier"
+    bundle_share: float = 0.0
 
 
 def _key_for_every_attempt(call_service: Any) -> Any:
@@ -130,6 +132,12 @@ MUTATIONS: Mapping[str, Mutation] = {
         ((Payment, "refundable", lambda _: lambda payment, parcel: payment.captured[parcel].amount),),
         frozenset({"refund"}),
     ),
+    "a write-off leaves the rest of a bundle in its parcel": Mutation(
+        ((stock_losses, "rest_of_bundles", lambda _: lambda *_: ()),),
+        frozenset({"loss"}),
+        sender="person",
+        bundle_share=1.0,
+    ),
     "cancellation is not sent to the warehouse": Mutation(
         ((scheduling, "_must_cancel_pick", lambda _: lambda *_: False),),
         frozenset({"cancel"}),
@@ -162,6 +170,7 @@ def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
         prepaid_share=0.0,
         pending_share=0.0,
         refund_share=0.0,
+        bundle_share=mutation.bundle_share,
     )
 
 

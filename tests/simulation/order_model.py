@@ -141,6 +141,23 @@ class Order:
 def apply(order: Order, stream: str, event: Any) -> None:
     """Apply an event from one of the order's streams."""
     _HANDLERS[type(event).__name__](order, stream.partition("-")[2], event)
+    if order.placed and order.placed.bundles and type(event).__name__ in _MOVES_UNITS:
+        _require_whole_bundles(order, event.units)
+
+
+_MOVES_UNITS = {
+    *("FulfillmentCreated", "UnitsTakenOut", "UnitsSplitOff", "ShortPicked", "UnitsRestored", "SentAnyway"),
+    *("ShipmentAccepted", "LinesCancelled"),
+}
+
+
+def _require_whole_bundles(order: Order, units: Any) -> None:
+    for bundle in order.placed.bundles:
+        counts = {
+            sum(item.quantity for item in units if item.line == line) / part.quantity
+            for line, part in enumerate(bundle.components, bundle.first)
+        }
+        require(len(counts) == 1 and counts.pop().is_integer(), f"a part of the bundle in line {bundle.line.number}")
 
 
 # --- the order ---

@@ -90,6 +90,7 @@ class Scenario:
     `refund_share`: the share of customers who request a refund after their order closes.
     `own_services`: only the first warehouse uses `sender`. The second has its own service, and a third is a supplier.
     `custom_steps`: the shop's own steps; see `step_scenarios`.
+    `bundle_share`: the share of order lines that name a bundle.
     """
 
     seed: int
@@ -112,6 +113,7 @@ class Scenario:
     refund_share: float
     own_services: bool
     custom_steps: tuple[PlannedStep, ...] = ()
+    bundle_share: float = 0.0
 
     def kinds(self) -> list[str]:
         """Return the enabled fault kinds."""
@@ -143,6 +145,7 @@ def scenario_for(seed: int) -> Scenario:
         pending_share=rng.choice([0.0, 0.0, 0.1, 0.4]),
         refund_share=rng.choice([0.0, 0.3, 1.0]),
         own_services=rng.random() < 0.3,
+        bundle_share=seeded_rng(seed, "bundles").choice([0.0, 0.0, 0.5]),
     )
 
 

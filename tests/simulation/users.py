@@ -7,6 +7,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
@@ -23,6 +24,7 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.order import HoldReason
 from orderwright.infrastructure.messaging.wakeups import WakeUps
+from orderwright.models import BundleComponent
 from tests.simulation.database import Connection, Killed
 from tests.simulation.seeded_random import seeded_rng
 
@@ -30,6 +32,7 @@ if TYPE_CHECKING:
     from tests.simulation.world import World
 
 SKUS = ("cup", "pot", "tea", "tin")
+BUNDLES = ("set", "duo")
 COUNTRIES = ("NO", "IT", "DE")
 POLICIES = ("ship-partial", "ship-partial", "ship-complete", "cancel-remainder")
 MAX_RETRY_DELAY_S = 2.0
@@ -37,13 +40,15 @@ HOLDERS = ("legal", "export")
 """The users who give their holds a name, which is the same as the user's."""
 
 
-def submission(seed: int, number: int) -> OrderSubmission:
+def submission(seed: int, number: int, bundle_share: float = 0.0) -> OrderSubmission:
     """Generate the order for a seed and order number."""
     rng = seeded_rng(seed, "order", number)
     lines = [
         {"sku": rng.choice(SKUS), "quantity": rng.randint(1, 3), "amount": rng.choice([0, 100, 999, 12345])}
         for _ in range(rng.choice([1, 1, 2, 3]))
     ]
+    bundles = seeded_rng(seed, "bundles", number)
+    lines = [line | {"sku": bundles.choice(BUNDLES)} if bundles.random() < bundle_share else line for line in lines]
     shipping = rng.choice([0, 1, 499])
     total = sum(int(str(line["amount"])) for line in lines) + shipping
     if total == 0:
@@ -91,7 +96,9 @@ class Users:
 
     def submit(self, number: int) -> None:
         """Submit an order until it is acknowledged, sometimes with duplicates."""
-        order = submission(self._world.scenario.seed, number)
+        order = submission(self._world.scenario.seed, number, self._world.scenario.bundle_share)
+        if self._world.scenario.bundle_share:
+            self._set_recipes(number)
         self._world.oracle.attempted.add(order.order_id)
         self.run_with_retries(f"submits {order.order_id}", lambda: self._submit(order))
         if self._world.should_inject("submitted again"):
@@ -99,6 +106,15 @@ class Users:
                 delay = self._rng.choice([0.0, 0.001, 0.5, 20.0])
                 resubmit = lambda: self.run_with_retries(f"submits {order.order_id} again", lambda: self._submit(order))  # noqa: E731
                 self._world.scheduler.after(delay, "users", "", resubmit)
+
+    def _set_recipes(self, number: int) -> None:
+        """Change the recipes before each new order, while earlier orders are still being resubmitted."""
+        rng = seeded_rng(self._world.scenario.seed, "recipes", number)
+        recipes = {
+            name: [BundleComponent(sku=sku, quantity=rng.randint(1, 2)) for sku in rng.sample(SKUS, rng.randint(2, 3))]
+            for name in BUNDLES
+        }
+        BundleCatalog(self._world.database.store).set(recipes, actor="staff")
 
     def _submit(self, order: OrderSubmission) -> None:
         (outcome,) = self._intake.accept([order])
