@@ -52,7 +52,7 @@ def to_models(rows: Sequence[tuple[str, Recipe]]) -> Iterator[Bundle]:
 
 def _catalog(context: Context) -> BundleCatalog:
     handler = context.backend.handler()
-    return BundleCatalog(handler.store, handler.warehouses)
+    return BundleCatalog(handler.store, handler.warehouses, handler.policy.warehouse_setups)
 
 
 OPERATIONS = (

@@ -6,7 +6,7 @@ delivery does, so that neither can miss the other.
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orderwright.application.api.models import BundleChange, BundleComponent
 from orderwright.application.engine.batch_processor import TransactionalStore
@@ -17,6 +17,7 @@ from orderwright.application.submission.schema import MAX_AMOUNT, MAX_QUANTITY
 from orderwright.domain.bundles import Component, Recipe, Recipes
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.process.warehouse_selection import WarehouseSetup
 from orderwright.domain.stock import Stock
 from orderwright.domain.streams import stock_stream
 
@@ -31,6 +32,7 @@ class BundleCatalog:
 
     store: TransactionalStore
     warehouses: Sequence[str] = ()
+    setups: Mapping[str, WarehouseSetup] = field(default_factory=dict)
 
     def set(
         self, bundles: Mapping[str, Sequence[BundleComponent]], *, actor: str, dry_run: bool = False
@@ -48,7 +50,7 @@ class BundleCatalog:
             for sku, recipe in new.items():
                 stocks = {warehouse: book[stock_stream(warehouse, sku)] for warehouse in warehouses}
                 if sku not in old:
-                    _refuse_stock(sku, stocks)
+                    _refuse_stock(sku, stocks, self.setups)
                 if recipe != old.get(sku):
                     changes.append(RecipeChange(sku, recipe, f"bundle {decode_id(sku)}: set to {describe(recipe)}"))
                 status = "unchanged" if recipe == old.get(sku) else "changed" if sku in old else "created"
@@ -122,7 +124,13 @@ def _refuse_nesting(recipes: Recipes) -> None:
                 )
 
 
-def _refuse_stock(sku: str, stocks: Mapping[str, Stock]) -> None:
+def _refuse_stock(sku: str, stocks: Mapping[str, Stock], setups: Mapping[str, WarehouseSetup]) -> None:
+    if suppliers := [warehouse for warehouse, setup in setups.items() if sku in setup.skus]:
+        raise CommandRefused(
+            f"{suppliers[0]} supplies {decode_id(sku)}, and a bundle ships as its components. Remove it from that "
+            "warehouse's `skus` in the `warehouses` setting first, or give the bundle another SKU",
+            field="sku",
+        )
     for warehouse, stock in stocks.items():
         if stock.on_hand:
             raise CommandRefused(

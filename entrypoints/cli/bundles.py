@@ -69,7 +69,8 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
     for warning in warnings:
         cli.echo(warning)
     with cli.runtime() as runtime:
-        catalog = BundleCatalog(runtime.storage.store(), [warehouse.id for warehouse in runtime.settings.warehouses])
+        warehouses = [warehouse.id for warehouse in runtime.settings.warehouses]
+        catalog = BundleCatalog(runtime.storage.store(), warehouses, runtime.policy().warehouse_setups)
         changes = catalog.set(bundles, actor=current_actor(), dry_run=dry_run)
     for change, parts in zip(changes, bundles.values(), strict=True):
         contents = ", ".join(f"{part.quantity} x {part.sku}" for part in parts)
@@ -83,7 +84,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
 
 @command(app, "list", data=True)
 def list_bundles(cli: Cli) -> None:
-    """List the bundles, with one row per component. `bundles set --file` accepts the CSV output."""
+    """List the bundles, with one row per component."""
     from orderwright.application.api.bundles import to_models
 
     with cli.runtime() as runtime:

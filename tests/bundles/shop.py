@@ -1,9 +1,15 @@
 """A pipeline in memory that sells `set`: one pot and two cups. The pot is worth three cups."""
 
+from dataclasses import replace
+from datetime import timedelta
+
+from msgspec import structs
+
 from orderwright import commands as c
 from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.intake.accept import Intake
 from orderwright.application.submission import OrderSubmission
+from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.values import by_line
 from orderwright.models import BundleComponent
 from tests.returns.shop import WAREHOUSES, ReturnsShop
@@ -42,6 +48,15 @@ class BundleShop(ReturnsShop):
             BundleComponent(sku="cup", quantity=2, price_weight=1),
         ]
         self.catalog.set({"set": parts}, actor="staff")
+
+    def supply(self, warehouse, *skus):
+        """Stop tracking the warehouse's stock, and let it supply these SKUs."""
+        setups = {warehouse: WarehouseSetup(sender="person", untracked=True, skus=frozenset(skus))}
+        self.policy = structs.replace(self.policy, warehouse_setups=setups)
+        self.handler, self.catalog = replace(self.handler, policy=self.policy), replace(self.catalog, setups=setups)
+        self.close()
+        self.workers.clear()
+        self.worker(lease=timedelta(days=9999), warehouses=tuple(Warehouse(id=name) for name in WAREHOUSES))
 
     def define(self, sku, /, **quantities):
         parts = [BundleComponent(sku=name, quantity=quantity) for name, quantity in quantities.items()]

@@ -162,3 +162,19 @@ def test_the_rest_of_an_unbilled_bundle_cannot_be_charged_after_a_part_came_back
     with pytest.raises(CommandRefused):
         shop.do(c.CollectPayment("o1"))
     assert shop.amounts("captures") == []
+
+
+def test_a_supplier_of_one_component_ships_no_part_of_the_bundle(shop):
+    shop.supply("south", "pot", "tray")
+    shop.fill(cup=2)
+    shop.order()
+    assert (shop.parcels(), shop.backorders()) == ([], {2: 1, 3: 2})
+    with pytest.raises(CommandRefused, match="south supplies tray"):
+        shop.define("tray", cup=1)
+
+
+def test_a_supplier_that_lacks_a_component_loses_the_whole_bundle(shop):
+    shop.supply("south", "pot", "cup")
+    shop.order()
+    shop.do(c.ReportShortPick("o1", lines={3: 1}))
+    assert (shop.parcels(), list(shop.view("o1").order.holds)) == ([], ["NO_WAREHOUSE"])

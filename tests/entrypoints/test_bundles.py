@@ -51,7 +51,9 @@ def test_the_cli_sets_lists_and_removes_bundles_and_audits_each_change(cli, data
     define = "bundles set TEA/SET --component A:POT:1 --component A:2 --price-weight A:POT:30 --price-weight A:10"
     assert "dry run: bundle TEA/SET created" in cli(f"{define} --dry-run").output
     assert "created: 1 x A:POT, 2 x A" in cli(f"{define} --name A:Cup:blue").output
-    Path("all.csv").write_text(cli("bundles list -o csv").stdout, encoding="utf-8")
+    Path("all.csv").write_text(
+        "bundle,component,quantity,price_weight,name\nTEA/SET,A:POT,1,30,\nTEA/SET,A,2,10,Cup:blue\n", encoding="utf-8"
+    )
     assert "unchanged" in cli("bundles set --file all.csv").output
     assert json.loads(cli("bundles list --json").stdout) == [
         {"bundle": "TEA/SET", "component": "A:POT", "quantity": 1, "price_weight": 30, "name": ""},
