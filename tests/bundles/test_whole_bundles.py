@@ -178,3 +178,11 @@ def test_a_supplier_that_lacks_a_component_loses_the_whole_bundle(shop):
     shop.order()
     shop.do(c.ReportShortPick("o1", lines={3: 1}))
     assert (shop.parcels(), list(shop.view("o1").order.holds)) == ([], ["NO_WAREHOUSE"])
+
+
+def test_a_write_off_can_empty_one_packed_parcel_and_break_the_bundle_of_another(shop):
+    shop.fill(pot=2, cup=4)
+    shop.order()
+    shop.order(order_id="o2")
+    shop.do(c.AdjustStock("north", "cup", -3, reason="count"))
+    assert (shop.parcels(), shop.parcels("o2"), shop.stock("pot").allocated) == ([], [], 0)

@@ -101,7 +101,8 @@ def question_count(view: OrderView, number: int, sku: str, loss: Adjust, context
     """Ask a person whether the write-off came from a count that missed packed parcels, unless that is asked already."""
     if any(units.sku == sku for units in questioned_units(view, number, "count")):
         return ()
-    line = next(units.line for units in view.fulfillments[number].units if units.sku == sku)
+    contents = view.fulfillments[number].reportable_units()  # a bundle may have taken the SKU's other units with it
+    line = next(units.line for units in (*view.fulfillments[number].units, *contents) if units.sku == sku)
     return request_check(view, number, "count", [Units(line=line, sku=sku, quantity=-loss.quantity)], context)
 
 

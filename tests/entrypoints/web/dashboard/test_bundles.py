@@ -40,7 +40,7 @@ def form(staff, page, action):
 
 def test_the_order_and_its_packing_slip_list_the_components_under_the_bundle(staff):
     assert "1. set Tea set 2. 3 x pot Teapot 3. 6 x cup" in text(staff.get("/order/o1"))
-    assert "3 x set Tea set, consisting of: 3 pot Teapot 6 cup" in form(staff, "/warehouse", "slips")
+    assert "3 x set Tea set, consisting of: 3 pot Teapot 6 cup" in text(staff.get("/slip/1/o1"))
     assert "/order/o1" in staff.page("/orders?sku=set").links
 
 
