@@ -89,7 +89,7 @@ def _recipe(sku: str, parts: Sequence[BundleComponent]) -> Recipe:
             sku=encode_id(validate_id(part.sku, "components")),
             quantity=part.quantity,
             price_weight=1 if part.price_weight is None else part.price_weight,
-            name=parse_note(part.name.strip(), "components"),
+            name=parse_note(part.name.strip(), f"the name of {part.sku}"),
         )
         for part in parts
     )

@@ -6,6 +6,7 @@ from pathlib import Path
 from orderwright.application.api.models import BundleComponent
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.stock_and_cancellation_csv import parse_id, parse_units
+from orderwright.application.submission import parse_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -49,4 +50,5 @@ def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleCompo
         if not (quantity := parse_units(cells["quantity"], "quantity", location)):
             raise CommandRefused("quantity must be at least 1; remove the row to omit the component", field=location)
         weight = parse_units(cells["price_weight"], "price_weight", location) if cells["price_weight"] else None
-        yield bundle, BundleComponent(sku=sku, quantity=quantity, price_weight=weight, name=cells["name"])
+        name = parse_note(cells["name"], f"{location}: name")
+        yield bundle, BundleComponent(sku=sku, quantity=quantity, price_weight=weight, name=name)
