@@ -28,11 +28,19 @@ _LOCK = "bundles"
 
 @dataclass(frozen=True, slots=True)
 class BundleCatalog:
-    """Changes recipes. Thread-safe. The methods raise `CommandRefused` and then change nothing."""
+    """Reads and changes recipes. Thread-safe. After `CommandRefused`, nothing has changed."""
 
     store: TransactionalStore
     warehouses: Sequence[str] = ()
     setups: Mapping[str, WarehouseSetup] = field(default_factory=dict)
+
+    def all(self) -> Recipes:
+        """Return every recipe, sorted by the encoded SKU of its bundle."""
+        return self.store.bundles.page()
+
+    def recipe(self, sku: str) -> Recipe:
+        """Return the recipe for an encoded SKU. That of an ordinary product is empty."""
+        return self.store.bundles.recipes([sku]).get(sku, ())
 
     def set(
         self, bundles: Mapping[str, Sequence[BundleComponent]], *, actor: str, dry_run: bool = False

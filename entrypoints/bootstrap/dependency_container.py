@@ -22,6 +22,7 @@ from orderwright.entrypoints.bootstrap.storage import Maintenance, Storage
 from orderwright.infrastructure.messaging.admin import BrokerAdmin
 
 if TYPE_CHECKING:
+    from orderwright.application.bundles.catalog import BundleCatalog
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.infrastructure.postgres.api_tokens import ApiTokens
     from orderwright.infrastructure.postgres.web_users import WebUsers
@@ -89,6 +90,13 @@ class Runtime:
             warehouses=[warehouse.id for warehouse in self.settings.warehouses],
             key_store=self.storage.unchecked_key_store() if dry_run else self.storage.key_store(),
         )
+
+    def bundle_catalog(self) -> "BundleCatalog":
+        """Return the catalog of bundles. It needs neither the broker nor the master key."""
+        from orderwright.application.bundles.catalog import BundleCatalog
+
+        warehouses = [warehouse.id for warehouse in self.settings.warehouses]
+        return BundleCatalog(self.storage.store(), warehouses, process_config.warehouse_setups(self.settings))
 
     def open_feed(self) -> EventFeed:
         """Open the event feed on the primary database."""

@@ -57,7 +57,6 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
 
     A file sets all of its bundles or, after an error, none. Bundles that it does not list remain.
     """
-    from orderwright.application.bundles.catalog import BundleCatalog
     from orderwright.application.bundles.csv_file import read_bundles
 
     if file is not None and not (sku or components or weights or names):
@@ -69,9 +68,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
     for warning in warnings:
         cli.echo(warning)
     with cli.runtime() as runtime:
-        warehouses = [warehouse.id for warehouse in runtime.settings.warehouses]
-        catalog = BundleCatalog(runtime.storage.store(), warehouses, runtime.policy().warehouse_setups)
-        changes = catalog.set(bundles, actor=current_actor(), dry_run=dry_run)
+        changes = runtime.bundle_catalog().set(bundles, actor=current_actor(), dry_run=dry_run)
     for change, parts in zip(changes, bundles.values(), strict=True):
         contents = ", ".join(f"{part.quantity} x {part.sku}" for part in parts)
         cli.echo(f"{'dry run: ' if dry_run else ''}bundle {change.sku} {change.status}: {contents}")
@@ -88,7 +85,7 @@ def list_bundles(cli: Cli) -> None:
     from orderwright.application.api.bundles import to_models
 
     with cli.runtime() as runtime:
-        bundles = list(to_models(list(runtime.storage.store().bundles.page().items())))
+        bundles = list(to_models(list(runtime.bundle_catalog().all().items())))
     rows = [(bundle.sku, *asdict(part).values()) for bundle in bundles for part in bundle.components]
     empty = "no bundles: define one with `orderwright bundles set SKU --component SKU:QUANTITY`"
     cli.rows([dict(zip(COLUMNS, row, strict=True)) for row in rows], COLUMNS, empty=empty)
@@ -99,11 +96,9 @@ def remove(
     cli: Cli, sku: Annotated[str, typer.Argument(metavar="SKU", help="the bundle's SKU")], *, dry_run: DryRun = False
 ) -> None:
     """Remove a bundle. Orders that were already accepted do not change."""
-    from orderwright.application.bundles.catalog import BundleCatalog
-
     sku = checked_id(sku, "SKU")
     with cli.runtime() as runtime:
-        BundleCatalog(runtime.storage.store()).remove(sku, actor=current_actor(), dry_run=dry_run)
+        runtime.bundle_catalog().remove(sku, actor=current_actor(), dry_run=dry_run)
     cli.echo(f"{'dry run: ' if dry_run else ''}bundle {sku} removed: new orders need stock of {sku} itself")
 
 

@@ -262,9 +262,9 @@ def show(
     encoded_sku = parse_id(sku, "--sku") if sku else None
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
-        if encoded_sku and cutoff is None and (recipe := runtime.storage.store().bundles.recipes([encoded_sku])):
-            components = runtime.queries.stock.of_components(recipe[encoded_sku], warehouse)
-            rows = [*bundle_levels(encoded_sku, recipe[encoded_sku], components), *components]
+        if encoded_sku and cutoff is None and (recipe := runtime.bundle_catalog().recipe(encoded_sku)):
+            components = runtime.queries.stock.of_components(recipe, warehouse)
+            rows = [*bundle_levels(encoded_sku, recipe, components), *components]
         elif cutoff is None:
             rows = runtime.queries.stock.levels(sku=encoded_sku, warehouse=warehouse, at_least=at_least)
         else:

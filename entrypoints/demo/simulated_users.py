@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from datetime import timedelta
 
 from orderwright.application.api.models import BundleComponent
-from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
 from orderwright.application.commands.payments import RefundOrder
@@ -45,7 +44,7 @@ class SimulatedUsers:
             bundle: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in components.items()]
             for bundle, components in BUNDLES.items()
         }
-        BundleCatalog(self._handler.store, self._handler.warehouses).set(recipes, actor="demo")
+        self._runtime.bundle_catalog().set(recipes, actor="demo")
 
     def deliver(self, delivery: Delivery, number: int) -> int:
         """Receive a delivery and return its number of units."""

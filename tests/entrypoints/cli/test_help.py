@@ -36,6 +36,7 @@ GROUPS = {
     },
     "customers": {"erase", "export", "encrypt", "master-key", "prune", "rewrap"},
     "stock": {"receive", "adjust", "show"},
+    "bundles": {"set", "list", "remove"},
     "migrate": {"up", "status", "check", "wait", "sql", "grants", "revoke"},
     "jobs": {"list", "rebuild", "audit"},
     "health": {"live", "ready"},
