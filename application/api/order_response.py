@@ -1,9 +1,9 @@
 """Build the API response for an order from the order's events."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from orderwright.application.api.models import Hold, Order, OrderEdit, OrderLine, Parcel
+from orderwright.application.api.models import ComponentLine, Hold, Order, OrderEdit, OrderLine, Parcel
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
@@ -12,6 +12,7 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
@@ -59,7 +60,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         position=summary.position,
         customer=customer_of(person, placed) if person else None,
         steps=order_steps(view, keys),
-        edits=tuple(map(_edit, view.order.edits)),
+        edits=tuple(_edit(view, edit) for edit in view.order.edits),
         revision=revision(view),
         hold_details=tuple(
             Hold(
@@ -75,22 +76,38 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
     )
 
 
-def _edit(edit: Edit) -> OrderEdit:
-    request = edit.request
+def _edit(view: OrderView, edit: Edit) -> OrderEdit:
+    request, removed = edit.request, as_ordered(require_placed(view).bundles, edit.request.units)
     return OrderEdit(
         number=request.number,
         status=edit.status,
         reason=edit.refusal.reason if edit.refusal else None,
-        removed=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in request.units),
-        added=tuple(Units(line=item.number, sku=decode_id(item.sku), quantity=item.quantity) for item in request.lines),
+        removed=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in removed),
+        added=tuple(
+            Units(line=item.number, sku=decode_id(item.sku), quantity=item.quantity) for item in request.ordered_lines()
+        ),
         requested_at=request.at,
     )
 
 
 def _lines(view: OrderView) -> tuple[OrderLine, ...]:
-    shipped = by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)
-    cancelled = by_line(view.order.cancelled)
-    backordered = by_line(backorder.units for backorder in view.order.backorders)
+    placed = require_placed(view)
+    left = [units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units]
+    waiting = [backorder.units for backorder in view.order.backorders]
+    shipped, cancelled, backordered = (
+        by_line(as_ordered(placed.bundles, u)) for u in (left, view.order.cancelled, waiting)
+    )
+    components: dict[int, list[ComponentLine]] = {}
+    for part in (line for line in placed.lines if line.bundle):
+        components.setdefault(part.bundle, []).append(
+            ComponentLine(
+                number=part.number,
+                sku=decode_id(part.sku),
+                name=part.name,
+                quantity=part.quantity,
+                amount=part.amount - part.share,
+            )
+        )
     return tuple(
         OrderLine(
             number=line.number,
@@ -102,8 +119,9 @@ def _lines(view: OrderView) -> tuple[OrderLine, ...]:
             shipped=shipped[line.number],
             cancelled=cancelled[line.number],
             backordered=backordered[line.number],
+            components=tuple(components.get(line.number, ())),
         )
-        for line in require_placed(view).lines
+        for line in placed.ordered_lines()
     )
 
 
@@ -118,10 +136,15 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         number=row["number"],
         status=status,
         warehouse=row["warehouse"],
-        lines=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in parcel.units),
+        lines=_decoded(parcel.units),
         carrier=carrier or None,
         tracking=tracking or None,
         tracking_url=(tracking_url(carrier, tracking) or parcel.tracking_url or None) if tracking else None,
         shipped_at=parcel.left_at,
         pickup=parcel.is_pickup(),
+        ordered_lines=_decoded(as_ordered(require_placed(view).bundles, parcel.units)),
     )
+
+
+def _decoded(units: Iterable[Units]) -> tuple[Units, ...]:
+    return tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in units)

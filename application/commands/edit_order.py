@@ -8,10 +8,11 @@ from msgspec import structs
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
-from orderwright.application.commands.validation import Lines, as_units, checked_lines, positive
+from orderwright.application.commands.validation import Lines, checked_lines, positive
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_text
 from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
+from orderwright.domain.bundles import as_ordered, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -54,6 +55,7 @@ class EditOrder(OrderCommand):
 
     operation = "edit"
     records = (EditRequested,)
+    reads_new_stock = True
 
     swap: Sequence[Swap] = ()
     add: Sequence[NewLine] = ()
@@ -78,7 +80,7 @@ class EditOrder(OrderCommand):
             "note": parse_note(self.note),
         }
 
-    def skus_to_read(self) -> set[str]:
+    def new_skus(self, _view: OrderView) -> set[str]:
         lines: list[Swap | NewLine] = [*self.swap, *self.add]
         return {encode_id(line.sku) for line in lines}
 
@@ -87,7 +89,7 @@ class EditOrder(OrderCommand):
         edit = self._request(view, context)
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
-            shipped = subtract_units(edit.units, unshipped)
+            shipped = as_ordered(require_placed(view).bundles, subtract_units(edit.units, unshipped))
             raise TooLate(f"line {shipped[0].line} has shipped" if shipped else "nothing is left to ship")
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
@@ -108,7 +110,7 @@ class EditOrder(OrderCommand):
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
                 AddedLine(number=line.number, sku=decode_id(line.sku), quantity=line.quantity, amount=line.amount)
-                for line in edit.lines
+                for line in edit.ordered_lines()
             ),
             total=applied.total,
             surcharge=_money(view, edit.due if edit.token else 0),
@@ -149,11 +151,13 @@ class EditOrder(OrderCommand):
     def _request(self, view: OrderView, context: CommandContext) -> EditRequested:
         swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
         add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
-        units, lines = editing.changed_lines(view.order, view.handed_over(), as_units(self.remove), swaps, add)
+        units, lines = editing.changed_lines(view.order, view.handed_over(), dict(self.remove or ()), swaps, add)
+        lines, bundles = expand_lines(lines, context.recipes, lines[-1].number + 1 if lines else 0)
         return EditRequested(
             number=len(view.order.edits) + 1,
             units=units,
             lines=lines,
+            bundles=bundles,
             token=self.payment or "",
             paid_by=self.paid_by or "",
             notify=self.notify,
@@ -214,9 +218,9 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
 
 
 def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
-    return all(
-        getattr(first, name) == getattr(second, name) for name in ("units", "lines", "token", "paid_by", "notify")
-    )
+    """Compare bundles unexpanded, because their recipes may have changed."""
+    same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "token", "paid_by", "notify"))
+    return same_fields and first.ordered_lines() == second.ordered_lines()
 
 
 def _money(view: OrderView, amount: int) -> Money | None:

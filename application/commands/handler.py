@@ -13,6 +13,7 @@ from uuid import uuid4
 
 from msgspec import structs
 
+from orderwright.application.bundles.stock import refuse_bundle_stock
 from orderwright.application.commands.command import (
     Command,
     CommandContext,
@@ -42,7 +43,7 @@ from orderwright.application.engine.replacement_order_holds import read_replacem
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, Transaction
+from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, StockTransaction
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
@@ -124,6 +125,7 @@ class CommandHandler:
             dry_run=dry_run,
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
             linked=linked,
+            recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),
             history=history,
         )
         if earlier:
@@ -147,12 +149,12 @@ class CommandHandler:
     def _change_order(
         self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta, expect: Effect | None
     ) -> CommandResult:
-        target: TransactionalStore | Transaction = self.store
+        target: TransactionalStore | StockTransaction = self.store
         own = sorted(command.stock_streams(view))
         others = {stream: at_other_warehouses(stream, self.warehouses) for stream in own if command.adds_stock}
-        read = [
-            processes.stock_stream(warehouse, sku) for sku in command.skus_to_read() for warehouse in self.warehouses
-        ]
+        skus = command.new_skus(view) if command.reads_new_stock else set()
+        skus |= {part.sku for sku in skus for part in context.recipes.get(sku, ())}
+        read = [processes.stock_stream(warehouse, sku) for sku in skus for warehouse in self.warehouses]
         streams, orders = sorted(set(own).union(read, *others.values())), [view.order_id, *context.linked]
         with ExitStack() as stack:
             if streams or context.linked:
@@ -161,6 +163,8 @@ class CommandHandler:
                 context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
+            if others:
+                refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
             waiting = _waiting_orders(context.stock, others) if others else []
             result = _order_result(command, change, waiting, context)
             _require_effect(result.effect, expect)

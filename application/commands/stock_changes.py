@@ -3,13 +3,14 @@
 Workers never see a partial update. A write-off also updates the orders to which the stock was allocated.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from orderwright.application.bundles.stock import refuse_bundle_stock
 from orderwright.application.commands.command import Transition
 from orderwright.application.commands.event_writer import append, request_for
 from orderwright.application.concurrency.batches import batches
@@ -17,6 +18,7 @@ from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
@@ -52,10 +54,10 @@ class StockAddition:
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
         cache.read(streams)
         if dry_run:
-            return self._decide(cache.book(streams))
+            return self._decide(cache.book(streams), streams, self.store.bundles)
         with self.store.transaction() as transaction:
             command_locks = [f"command {meta.command_id}" for _, meta in self.changes.values()]
-            booking = self._decide(cache.locked_book(transaction, streams, command_locks))
+            booking = self._decide(cache.locked_book(transaction, streams, command_locks), streams, transaction.bundles)
             check(booking)
             if booking.requests:
                 append(transaction, booking.requests)
@@ -64,7 +66,7 @@ class StockAddition:
             reach("before_stock_commit")
         return booking
 
-    def _decide(self, book: StockBook) -> Booking:
+    def _decide(self, book: StockBook, streams: Collection[str], bundles: BundleStore) -> Booking:
         """Give new units to the orders waiting at their warehouse first, then to those waiting at others."""
         mark, requests = book.savepoint(), []
         elsewhere: list[str] = []
@@ -77,6 +79,7 @@ class StockAddition:
                 covered = book[stream].available() if self.delay else 0
                 book.apply(stream, events)
                 elsewhere += backordered_elsewhere(book, stream, at_other_warehouses(stream, self.warehouses), covered)
+        refuse_bundle_stock(bundles, book, streams, [event for request in requests for event in request.events])
         orders = list(dict.fromkeys([*book.newly_fillable_orders(mark), *elsewhere]))
         if orders and not self.delay:
             requests[-1] = replace(requests[-1], due_now=orders)
@@ -112,11 +115,14 @@ class StockLoss:
     def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append and return a request per affected order and one for the stock. An error leaves nothing written."""
         unlocked = cache.book([self._stream])
-        locked, version = _order_ids(self._plan(unlocked[self._stream]).parcels()), unlocked.version(self._stream)
+        plan, version = self._plan(unlocked[self._stream]), unlocked.version(self._stream)
+        locked, streams = _order_ids(plan.parcels()), self._streams(plan)
+        if len(streams) > 1:
+            cache.read(streams)
         with self._store.transaction() as transaction:
-            book = cache.locked_book(transaction, [self._stream], extra_locks=[f"command {meta.command_id}", *locked])
+            book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
             plan = self._plan(book[self._stream])
-            if not set(_order_ids(plan.parcels())) <= set(locked):
+            if not set(_order_ids(plan.parcels())) <= set(locked) or not set(self._streams(plan)) <= set(streams):
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
             booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost))
             check(booking)
@@ -141,6 +147,15 @@ class StockLoss:
             )
         return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, progress, lost))
 
+    def _streams(self, plan: _LossPlan) -> list[str]:
+        """Return the stream of the loss, and those of the other components of the bundles that become incomplete."""
+        warehouse, sku = warehouse_and_sku(self._stream)
+        skus = {sku}
+        for name, quantity in plan.lost.items():
+            order_id, number = split_fulfillment_id(name)
+            skus |= {units.sku for units in losses.units_to_remove(self._views[order_id], number, sku, quantity)[1]}
+        return sorted(stock_stream(warehouse, name) for name in skus)
+
     def _progress(self, parcels: Sequence[str]) -> dict[str, losses.Progress]:
         if unread := [order_id for order_id in _order_ids(parcels) if order_id not in self._views]:
             self._views |= {view.order_id: view for view in read_views(self._store, unread)}
@@ -154,13 +169,16 @@ class StockLoss:
         requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
         events = [(self._stream, event) for event in stocks.decide(self._adjust, book[self._stream])]
-        stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta)
+        book.apply(self._stream, [event for _, event in events])
+        waiting = book.newly_fillable_orders(0) if len(self._streams(plan)) > 1 else ()  # for the released components
+        stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta, due_now=waiting)
         return [*(request for request in requests if request.events), stock]
 
     def _order_request(
         self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
     ) -> AppendRequest:
-        version, (_, sku) = book.version(self._stream), warehouse_and_sku(self._stream)
+        streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
+        versions, (_, sku) = {stream: book.version(stream) for stream in streams}, warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
         changes: Changes = ()
         for name in parcels:
@@ -170,7 +188,7 @@ class StockLoss:
             if name == plan.missed:
                 changes += losses.question_count(after(view, changes), number, sku, self._adjust, context)
         meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)
-        return request_for(Transition.of(view, changes), self._policy, meta, {self._stream: version})
+        return request_for(Transition.of(view, changes), self._policy, meta, versions)
 
 
 def _order_ids(parcels: Iterable[str]) -> list[str]:

@@ -128,7 +128,7 @@ def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary
         captured=0,
         voided=0,
         refunded=0,
-        lines=len(placed.lines),
+        lines=len(placed.ordered_lines()),
         units=sum(line.quantity for line in placed.lines),
         units_cancelled=0,
         units_backordered=0,
@@ -182,7 +182,7 @@ def _lines_cancelled(row: OrderSummary, event: orders.LinesCancelled) -> None:
 
 def _edited(row: OrderSummary, event: orders.OrderEdited) -> None:
     row.total, row.risk = event.total.amount, None
-    row.lines += len(event.lines)
+    row.lines += len(event.ordered_lines())
     row.units += sum(line.quantity for line in event.lines)
     row.units_cancelled += _count(event.units)
     row.units_backordered = sum(backorder.units.quantity for backorder in event.backorders)

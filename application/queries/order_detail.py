@@ -71,6 +71,13 @@ class OrderDetail:
         return [] if self.is_historical else order_items(self.view)
 
     @property
+    def components(self) -> list[OrderLine]:
+        """The component lines of the bundles in `lines`."""
+        placed = require_placed(self.view)
+        bundles = {bundle.line.number for bundle in placed.bundles}
+        return [line for line in placed.lines if line.bundle in bundles]
+
+    @property
     def paid_at_checkout(self) -> int:
         """The minor units that the checkout captured. `summary.captured` counts only those applied to a parcel."""
         return sum(self.view.payment.accepted.values())
@@ -132,7 +139,7 @@ class OrderDetailQuery:
         return OrderDetail(
             summary=summary,
             view=view,
-            lines=require_placed(view).lines,
+            lines=require_placed(view).ordered_lines(),
             events=[_event(event, keys if personal_data else None, tokens=tokens) for event in events],
             runs=jobs,
             unpaid=owed,

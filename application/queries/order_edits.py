@@ -5,12 +5,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, Units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,8 +34,8 @@ def edit_summaries(view: OrderView) -> list[EditSummary]:
         EditSummary(
             number=edit.request.number,
             status=edit.status,
-            removed=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in edit.request.units),
-            added=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in edit.request.lines),
+            removed=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in _removed(view, edit)),
+            added=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in edit.request.ordered_lines()),
             second_payment=_second_payment(view, edit),
             reason=edit.refusal.explanation() if edit.refusal else "",
             by=edit.request.by,
@@ -52,20 +53,24 @@ def second_payments(view: OrderView) -> Iterator[tuple[int, str, Money]]:
 
 def line_changes(view: OrderView) -> dict[int, str]:
     """Return what the applied edits did to each line, such as `1 replaced by edit 2`."""
-    submitted = {line.number: line.replaces or line.number for line in require_placed(view).lines}
+    submitted = {line.number: line.replaces or line.number for line in require_placed(view).ordered_lines()}
     changes = defaultdict[int, list[str]](list)
-    for request in (edit.request for edit in view.order.edits if edit.status == "applied"):
-        not_replaced = Counter[int]()
-        for units in request.units:
+    for edit in (edit for edit in view.order.edits if edit.status == "applied"):
+        request, removed, not_replaced = edit.request, _removed(view, edit), Counter[int]()
+        for units in removed:
             not_replaced[submitted[units.line]] += units.quantity
-        for line in request.lines:
+        for line in request.ordered_lines():
             not_replaced[line.replaces] -= line.quantity
             origin = f" in place of line {line.replaces}" if line.replaces else ""
             changes[line.number].append(f"added by edit {request.number}{origin}")
-        for units in request.units:
+        for units in removed:
             verb = "removed" if not_replaced[submitted[units.line]] > 0 else "replaced"
             changes[units.line].append(f"{units.quantity} {verb} by edit {request.number}")
     return {number: ", ".join(texts) for number, texts in changes.items()}
+
+
+def _removed(view: OrderView, edit: Edit) -> tuple[Units, ...]:
+    return as_ordered(require_placed(view).bundles, edit.request.units)
 
 
 def _second_payment(view: OrderView, edit: Edit) -> str:

@@ -10,6 +10,7 @@ from orderwright.application.queries.point_in_time import HistoryStore, read_his
 from orderwright.application.reports.period import Period
 from orderwright.application.returns.queries import replacement_links
 from orderwright.domain import order as order_aggregate
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order, OrderPlaced
@@ -70,14 +71,17 @@ def _rows(
     shown = parcel.as_shipped()
     carrier, tracking = (shown.carrier, shown.tracking or "") if shown.is_numbered else ("", "")
     is_unplanned = isinstance(event, SentAnyway)
-    line_ids = {line.number: line.line_id for line in orders[order_id].lines}
-    for units in (event.units or parcel.last_units) if is_unplanned else parcel.units:
+    lines, contents = (
+        orders[order_id].lines_by_number(),
+        (event.units or parcel.last_units) if is_unplanned else parcel.units,
+    )
+    for units in as_ordered(orders[order_id].bundles, contents):
         yield ShipmentRow(
             date=period.day_of(recorded),
             order_id=decode_id(order_id),
             parcel=number,
             line=units.line,
-            line_id=line_ids[units.line],
+            line_id=lines[units.line].line_id,
             sku=decode_id(units.sku),
             quantity=units.quantity,
             warehouse=warehouse,

@@ -1,16 +1,18 @@
 """Business rules for editing an order. An edit cancels units and appends lines, so existing lines never change."""
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
+from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.cancellation import open_units, select_units
 from orderwright.domain.order.events import Backorder, EditRequested, OrderEdited, SettledElsewhere
 from orderwright.domain.order.state import Order
-from orderwright.domain.values import OrderLine, Units, add_units, by_line, subtract_units
+from orderwright.domain.values import OrderLine, Units, by_line, subtract_units
 
 
 class Swap(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -53,32 +55,42 @@ class NewLine(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def changed_lines(
-    order: Order, handed_over: frozenset[str], remove: Sequence[Units], swaps: Sequence[Swap], add: Sequence[NewLine]
+    order: Order, handed_over: frozenset[str], remove: Mapping[int, int], swaps: Sequence[Swap], add: Sequence[NewLine]
 ) -> tuple[tuple[Units, ...], tuple[OrderLine, ...]]:
     """Return the units that the edit cancels and the lines that it appends. Raises `CommandRefused`.
 
-    The result may name units that have shipped.
+    The units may have shipped. A removed bundle appears as its components, and an appended one is not expanded yet.
     """
-    lines = {line.number: line for line in order.placed.lines} if order.placed else {}
-    for number in {item.line for item in remove} | {swap.line for swap in swaps}:
-        if number not in lines:
-            raise CommandRefused(f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}")
+    placed = order.placed
+    assert placed is not None  # noqa: S101 - only placed orders get commands
+    lines, edit = placed.lines_by_number(), len(order.edits) + 1
+    for number in {*remove, *(swap.line for swap in swaps)}:
+        _require_own_line(lines, number)
     if add and all(line.digital for line in lines.values()):
         raise CommandRefused("the order has only digital goods, so nothing can be added for shipping", field="add")
-    removed = add_units((), [replace(item, sku=lines[item.line].sku) for item in remove])
-    unshipped, edit, added = by_line(open_units(order, handed_over)), len(order.edits) + 1, list[OrderLine]()
+    cancelled = by_line(as_ordered(placed.bundles, order.cancelled))
+    unshipped = by_line(as_ordered(placed.bundles, open_units(order, handed_over)))
+    removed, added = Counter(remove), list[OrderLine]()
     for number, swap in enumerate(swaps, max(lines) + 1):
-        line, taken = lines[swap.line], by_line(removed)[swap.line]
-        kept = line.quantity - by_line(order.cancelled)[line.number] - taken
-        quantity = swap.quantity or max(unshipped[line.number] - taken, 0) or kept or 1
+        line = lines[swap.line]
+        kept = line.quantity - cancelled[line.number] - removed[line.number]
+        quantity = swap.quantity or max(unshipped[line.number] - removed[line.number], 0) or max(kept, 1)
         added.append(_swapped(line, swap, kept, quantity, number=number, edit=edit))
-        removed = add_units(removed, [Units(line=line.number, sku=line.sku, quantity=quantity)])
+        removed[line.number] += quantity
     first = max(lines) + len(added) + 1
     added += [OrderLine(number=number, edit=edit, **asdict(line)) for number, line in enumerate(add, first)]
-    for item in removed:
-        if item.quantity > (kept := lines[item.line].quantity - by_line(order.cancelled)[item.line]):
-            raise CommandRefused(f"line {item.line} has {kept} unit(s) that are not cancelled or replaced")
-    return removed, tuple(added)
+    for number, quantity in removed.items():
+        if quantity > (kept := lines[number].quantity - cancelled[number]):
+            raise CommandRefused(f"line {number} has {kept} unit(s) that are not cancelled or replaced")
+    units = component_units(placed.bundles, removed.items())
+    return tuple(replace(item, sku=lines[item.line].sku) for item in units), tuple(added)
+
+
+def _require_own_line(lines: Mapping[int, OrderLine], number: int) -> None:
+    if number not in lines:
+        raise CommandRefused(f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}")
+    if (bundle := lines[number].bundle) in lines:
+        raise CommandRefused(f"line {number} is a component of a bundle; edit the bundle's line {bundle} instead")
 
 
 def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int, **numbers: int) -> OrderLine:
@@ -124,6 +136,7 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
         **asdict(selection),
         number=edit.number,
         lines=edit.lines,
+        bundles=edit.bundles,
         total=replace(placed.total, amount=total),
         settled=SettledElsewhere(by=edit.paid_by, amount=edit.due) if edit.paid_by else None,
         at=at,

@@ -10,6 +10,7 @@ from typing import Literal
 
 from msgspec import Struct
 
+from orderwright.domain.bundles import BundleLine, ordered_lines
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count, format_origin, format_time, format_units
 from orderwright.domain.id_encoding import decode_id
@@ -115,6 +116,9 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
     for the order. `pickup_at` is the warehouse at which the customer collects the order. `shop`, `shop_order_id` and
     `shop_order_number` identify an imported order in the shop that it came from.
+
+    `lines` holds what is allocated and shipped. A submitted line that names a bundle is in `bundles` instead and keeps
+    its number. Its components are in `lines`, numbered after the last submitted line.
     """
 
     SCHEMA = 6
@@ -146,6 +150,15 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     shop: str = ""
     shop_order_id: str = ""
     shop_order_number: str = ""
+    bundles: tuple[BundleLine, ...] = ()
+
+    def ordered_lines(self) -> tuple[OrderLine, ...]:
+        """Return the lines as the customer ordered them: with bundles instead of their components."""
+        return ordered_lines(self.lines, self.bundles)
+
+    def lines_by_number(self) -> dict[int, OrderLine]:
+        """Return every line: ordinary lines, components and bundles."""
+        return {line.number: line for line in (*self.lines, *[bundle.line for bundle in self.bundles])}
 
     def round_down(self, amount: int) -> int:
         """Round a running total down to an amount that the gateway accepts."""
@@ -168,15 +181,16 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     def line_texts(self, person: Person | None) -> dict[int, str]:
         """Return the personalization by line number, including that which swapped lines keep."""
         texts = dict(person.line_texts) if person else {}
-        return texts | {line.number: texts[line.replaces] for line in self.lines if line.replaces in texts}
+        return texts | {line.number: texts[line.replaces] for line in self.ordered_lines() if line.replaces in texts}
 
     def settled_elsewhere(self) -> int:
         """Return the amount, in minor units, that is paid outside the payment gateway."""
         return sum([part.amount for part in self.settled]) if self.settled else 0
 
     def summary(self) -> str:
-        units = sum(line.quantity for line in self.lines)
-        size = f"{format_count(len(self.lines), 'line')}, {format_count(units, 'unit')}"
+        lines = self.ordered_lines()
+        units = sum(line.quantity for line in lines)
+        size = f"{format_count(len(lines), 'line')}, {format_count(units, 'unit')}"
         destination = "for store pickup" if self.service is Service.PICK_UP else f"to {self.country}"
         return f"{size}, {format_money(self.total)} {destination}, {self.policy}"
 
@@ -314,6 +328,7 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
 
     `due` is the amount, in minor units, that the order's payment does not cover. It is charged to `token`, or the shop
     has collected it as `paid_by` says. `out_of_stock` lists the added units that were not available at this time.
+    For `bundles`, see `OrderPlaced`.
     """
 
     number: int
@@ -327,6 +342,11 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     paid_by: str = ""
     notify: bool = False
     out_of_stock: tuple[Units, ...] = ()
+    bundles: tuple[BundleLine, ...] = ()
+
+    def ordered_lines(self) -> tuple[OrderLine, ...]:
+        """Return the appended lines with bundles instead of their components."""
+        return ordered_lines(self.lines, self.bundles)
 
     def summary(self) -> str:
         return f"edit {self.number} requested: {_format_edit(self.units, self.lines)}"
@@ -348,6 +368,11 @@ class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     reduced: tuple[Assignment, ...] = ()
     backorders: tuple[Backorder, ...] = ()
     settled: SettledElsewhere | None = None
+    bundles: tuple[BundleLine, ...] = ()
+
+    def ordered_lines(self) -> tuple[OrderLine, ...]:
+        """Return the appended lines with bundles instead of their components."""
+        return ordered_lines(self.lines, self.bundles)
 
     def summary(self) -> str:
         return f"{_format_edit(self.units, self.lines)}; new total {format_money(self.total)}"

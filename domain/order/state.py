@@ -276,7 +276,13 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
     has_parcels = bool(event.lines and order.plans)
     return replace(
         _end_edit(_end_plans(order, event), status="applied", increase=event.total.amount - placed.total.amount),
-        placed=replace(placed, lines=placed.lines + event.lines, total=event.total, settled=settled),
+        placed=replace(
+            placed,
+            lines=placed.lines + event.lines,
+            bundles=placed.bundles + event.bundles,
+            total=event.total,
+            settled=settled,
+        ),
         original=order.original or placed,
         cancelled=order.cancelled + event.units,
         edited_out=add_units(order.edited_out, event.units),

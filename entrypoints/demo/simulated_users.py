@@ -5,6 +5,7 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
+from orderwright.application.api.models import BundleComponent
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
@@ -22,6 +23,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.demo.northwind import stock_receipts
 from orderwright.entrypoints.demo.scenario import (
     AFTER_SALES,
+    BUNDLES,
     EDITS,
     Delivery,
     after_sales_action,
@@ -49,6 +51,14 @@ class SimulatedUsers:
             "left to expire": 0,
             **dict.fromkeys(AFTER_SALES, 0),
         }
+
+    def define_bundles(self) -> None:
+        """Set the recipes of the scenario's bundles."""
+        recipes = {
+            bundle: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in components.items()]
+            for bundle, components in BUNDLES.items()
+        }
+        self._runtime.bundle_catalog().set(recipes, actor="demo")
 
     def deliver(self, delivery: Delivery, number: int) -> int:
         """Receive a delivery and return its number of units."""

@@ -23,7 +23,9 @@ LINE_2 = {
     "digital?": "flag",
     "line_id?": "nonblank",
 }
-EDIT_LINE = {**LINE_2, "edit": "count", "replaces?": "count"}
+EDIT_LINE = {**LINE_2, "edit": "count", "replaces?": "count", "bundle?": "count"}
+_COMPONENT = {"sku": "key", "quantity": "count", "price_weight?": "amount", "name?": "nonblank"}
+EDIT_BUNDLE = {"line": EDIT_LINE, "components": [_COMPONENT], "first": "count"}
 ADDRESS = {
     "name": "nonblank",
     "street": "nonblank",
@@ -115,6 +117,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "number": "count",
         "units": [UNITS],
         "lines": [EDIT_LINE],
+        "bundles?": [EDIT_BUNDLE],
         "by": "nonblank",
         "note": "text or encrypted",
         "at": "timestamp",
@@ -128,6 +131,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "number": "count",
         "units": [UNITS],
         "lines": [EDIT_LINE],
+        "bundles?": [EDIT_BUNDLE],
         "total": MONEY,
         "stood_down": ["fulfillment"],
         "at": "timestamp",
@@ -447,6 +451,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
     "ParcelDetailsSet": {**SHAPES["ParcelDetailsSet"], "service?": "nonblank", "export_exemption?": "nonblank"},
     "SentAnyway": {**SENT, "units": [UNITS]},
+    "ShortPicked": {**SHAPES["ShortPicked"], "intact?": [UNITS]},
     "AssignmentReduced": {**SHAPES["AssignmentReduced"], "delays_parcels?": "flag", "excludes?": {"warehouse", "skus"}},
     "PickStarted": {**SHAPES["PickStarted"], "address?": "count"},
     "ReturnRequested": {**SHAPES["ReturnRequested"], "unbilled?": "flag"},
@@ -486,7 +491,8 @@ SHAPES_5: dict[str, dict[str, Any]] = {
 SHAPES_6: dict[str, dict[str, Any]] = {
     "OrderPlaced": {
         **SHAPES_5["OrderPlaced"],
-        "lines": [{**LINE_2, "replaces?": "count"}],
+        "lines": [{**LINE_2, "bundle?": "count", "replaces?": "count"}],
+        "bundles?": [{"line": {**LINE_2, "replaces?": "count"}, "components": [_COMPONENT], "first": "count"}],
     }
 }
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}

@@ -254,6 +254,7 @@ def _edited(model: OrderModel, event: Event) -> None:
     data, placed = event.data, model.placed
     settled = [*placed.get("settled", []), *([data["settled"]] if "settled" in data else [])]
     model.placed = {**placed, "lines": placed["lines"] + data["lines"], "total": data["total"], "settled": settled}
+    model.placed["bundles"] = placed.get("bundles", []) + data.get("bundles", [])
     model.cancelled += by_line(data["units"])
     model.edited_out += by_line(data["units"])
     model.editing, model.edits, model.risk = None, model.edits + 1, None

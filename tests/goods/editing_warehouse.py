@@ -19,7 +19,7 @@ class EditingWarehouse(PhysicalWarehouse):
     def edit(self):
         """Request an edit. Somebody else may act before the worker starts, or while it waits for the gateway."""
         order_id = self.random.choice(self.orders[-2:])
-        changes = self._changes(len(self.shop.view(order_id).order.placed.lines))
+        changes = self._changes(len(self.shop.view(order_id).order.placed.lines_by_number()))
         for payment in ({}, self.random.choice([{"payment": "tok_second"}, {"paid_by": "Cash"}])):
             with suppress(CommandRefused):
                 command = c.EditOrder(order_id, **changes, **payment)

@@ -17,16 +17,23 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.capture_amounts import gross_value
 from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.order_problems import Kind, order_items
-from orderwright.domain.values import by_line
+from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.returns.shop import WAREHOUSES, ReturnsShop
 
 SKUS = ("cup", "pot")
+SET = (Component(sku="pot", quantity=1), Component(sku="cup", quantity=2))
+WITH_SETS = (
+    OrderLine(number=1, sku="set", quantity=2, amount=3001),
+    OrderLine(number=2, sku="cup", quantity=1, amount=999),
+)
+"""The lines of an order with two sets, whose components are lines 3 and 4. It has the total of the other orders."""
 POLL_INTERVAL = timedelta(minutes=10)
 GOODS_KINDS = {Kind.PARCEL_CHECK, Kind.STOCK_CHECK, Kind.SHIPPED_AFTER_CANCEL}
 
@@ -74,8 +81,9 @@ class Carrier:
 
 
 class PhysicalWarehouse:
-    def __init__(self, seed):
+    def __init__(self, seed, *, bundles=False):
         self.random, self.shop = Random(seed), ReturnsShop()
+        self.bundles = bundles
         self.shelves = Counter[tuple[str, str]]()
         self.orders, self.boxes, self.log, self.resolved = [], [], [], set()
         self.carrier = Carrier(self.shop, seed)
@@ -102,7 +110,10 @@ class PhysicalWarehouse:
         self.orders.append(f"o{len(self.orders) + 1}")
         policy = self.random.choice(list(ShippingPolicy))
         self.log.append(f"submit {self.orders[-1]} {policy}")
-        self.shop.submit(self.orders[-1], policy=policy)
+        lines, bundles = expand_lines(WITH_SETS, {"set": SET}, 3)
+        self.shop.submit(
+            self.orders[-1], policy=policy, **({"lines": lines, "bundles": bundles} if self.bundles else {})
+        )
 
     def receive(self):
         (warehouse, sku), quantity = self._shelf(), self.random.randint(1, 4)
@@ -195,6 +206,8 @@ class PhysicalWarehouse:
     def violations(self):
         found = [f"reconcile: {difference}" for difference in reconcile_stock(self.shop.store)]
         found += [f"dead letter: {job}" for job in self.shop.store.runs() if job.state == "dead"]
+        sets = self.boxes if self.bundles else ()
+        found += [f"partial: {box} has a part of a set" for box in sets if box.lines[4] != 2 * box.lines[3]]
         listed = set(self.resolved)
         for order_id in self.orders:
             view = self.shop.view(order_id)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from orderwright.domain import outside
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.jobs import JobKey
@@ -57,16 +58,16 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: C901,
         case Template.READY_FOR_PICKUP:
             parcel = view.fulfillments[key.part]
             store = parcel.created.warehouse if parcel.created else ""
-            return "ready_for_pickup", (_lines_variable(parcel.units), ("store", store))
+            return "ready_for_pickup", (_lines_variable(view, parcel.units), ("store", store))
         case Template.PLACED:
             placed = view.order.original or require_placed(view)
             ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
             return "order_placed", (
-                _lines_variable(ordered),
+                _lines_variable(view, ordered),
                 *_amount_variables(placed.total.amount, placed.total.currency),
             )
         case Template.DELAYED:
-            return "order_delayed", (_lines_variable([backorder.units for backorder in view.order.backorders]),)
+            return "order_delayed", (_lines_variable(view, [backorder.units for backorder in view.order.backorders]),)
         case Template.REFUNDED:
             refund = view.payment.refunds[number]
             return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
@@ -92,11 +93,11 @@ def _return_email(view: OrderView, number: int, email: ReturnEmail) -> EmailCont
     variables = [("return_number", str(number))]
     if email is ReturnEmail.REPLACEMENT_CREATED and item.settlement:
         variables += [
-            _lines_variable(item.settlement.units),
+            _lines_variable(view, item.settlement.units),
             ("replacement", decode_id(item.settlement.replacement_id)),
         ]
     elif email is not ReturnEmail.RETURN_RECEIVED:  # the received units can change between two attempts
-        variables += [_lines_variable(item.opened.units), ("warehouse", item.opened.warehouse)]
+        variables += [_lines_variable(view, item.opened.units), ("warehouse", item.opened.warehouse)]
     return email.name.lower(), tuple(variables)
 
 
@@ -115,25 +116,26 @@ def _cancelled_email(view: OrderView, cancellation: int) -> EmailContent:
     lines = view.order.cancelled_lines.get(cancellation)
     if lines is None:
         return "order_cancelled", (reason,)
-    return "lines_cancelled", (reason, _lines_variable(lines))
+    return "lines_cancelled", (reason, _lines_variable(view, lines))
 
 
 def _edited_email(view: OrderView, number: int) -> EmailContent:
     """Return the email for an edit. It states the change of the total, because the total includes cancelled units."""
     edit, surcharge = view.order.edits[number - 1], view.payment.surcharges.get(number)
     request = edit.request
-    added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in request.lines]
+    added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in request.ordered_lines()]
     charged = surcharge.amount.amount if surcharge and surcharge.status == "captured" else 0
     return "order_edited", (
-        _lines_variable(added),
-        ("removed", _lines_variable(request.units)[1]),
+        _lines_variable(view, added),
+        ("removed", _lines_variable(view, request.units)[1]),
         ("change", "higher" if edit.increase > 0 else "lower" if edit.increase else "none"),
         *_amount_variables(abs(edit.increase), require_placed(view).total.currency),
         ("second_payment", str(request.due if request.paid_by else charged)),
     )
 
 
-def _lines_variable(items: Sequence[Units]) -> tuple[str, str]:
+def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
+    items = as_ordered(require_placed(view).bundles, items)
     listed = [f"{units.quantity} x {decode_id(units.sku)}" for units in items[:_MAX_LISTED_LINES]]
     more = [f"and {len(items) - _MAX_LISTED_LINES} more"] if len(items) > _MAX_LISTED_LINES else []
     return "lines", ", ".join([*listed, *more])

@@ -39,7 +39,7 @@ def form(name: str, context: RequestContext, order_id: str) -> Page:
         "order_id": order_id,
         "currency": order.summary.currency,
         "revision": revision(view),
-        "lines": form_lines(order, by_line(open_units(view.order, view.handed_over()))),
+        "lines": form_lines(order, by_line(open_units(view.order, view.handed_over())), components=False),
         "max_lines": MAX_FORM_LINES,
         "new_rows": NEW_ROWS,
         "filled_rows": _filled(context.request, "new_line"),

@@ -54,11 +54,14 @@ class Overview(Projection):
             (line.sku, envelope.position)
             for envelope in events
             if envelope.kind is OrderPlaced
-            for line in envelope.event.lines
+            for line in envelope.event.lines_by_number().values()
         }:
             store.insert(self.skus, sorted(skus))
         if added := [
-            (item.stream, line.sku) for item in events if item.kind is OrderEdited for line in item.event.lines
+            (item.stream, line.sku)
+            for item in events
+            if item.kind is OrderEdited
+            for line in {*item.event.lines, *item.event.ordered_lines()}
         ]:
             store.execute(_SQL["add_skus"], {"streams": [row[0] for row in added], "skus": [row[1] for row in added]})
         if decisions := [
