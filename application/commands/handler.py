@@ -152,9 +152,7 @@ class CommandHandler:
         target: TransactionalStore | StockTransaction = self.store
         own = sorted(command.stock_streams(view))
         others = {stream: at_other_warehouses(stream, self.warehouses) for stream in own if command.adds_stock}
-        skus = command.new_skus(view) if command.reads_new_stock else set()
-        skus |= {part.sku for sku in skus for part in context.recipes.get(sku, ())}
-        read = [processes.stock_stream(warehouse, sku) for sku in skus for warehouse in self.warehouses]
+        read = self._streams_of(command.new_skus(view), context) if command.reads_new_stock else []
         streams, orders = sorted(set(own).union(read, *others.values())), [view.order_id, *context.linked]
         with ExitStack() as stack:
             if streams or context.linked:
@@ -178,6 +176,11 @@ class CommandHandler:
             append(target, requests)
         self._wake_workers(requests)
         return result
+
+    def _streams_of(self, skus: set[str], context: CommandContext) -> list[str]:
+        """Return the stock streams of these SKUs and of their components, at every warehouse."""
+        skus = skus | {part.sku for sku in skus for part in context.recipes.get(sku, ())}
+        return [processes.stock_stream(warehouse, sku) for sku in skus for warehouse in self.warehouses]
 
     def _on_stock(
         self, command: StockCommand | StockBatchCommand, key: str, actor: str, expect: Effect | None, *, dry_run: bool
