@@ -6,7 +6,7 @@ from importlib.resources import files
 import orjson
 
 from orderwright.application.submission import parse_order
-from orderwright.entrypoints.demo import northwind
+from orderwright.entrypoints.demo import northwind, scenario
 
 
 def test_every_recorded_order_passes_the_schema() -> None:
@@ -58,3 +58,12 @@ def test_every_ordered_sku_has_a_stock_receipt() -> None:
     assert demand.keys() <= receipts.keys()
     assert demand.total() == 51_317
     assert receipts["NW-1"] == northwind.StockReceipt(sku="NW-1", name="Chai", units=39)
+
+
+def test_the_demo_stocks_the_components_of_a_bundle_that_is_ordered() -> None:
+    orders = list(northwind.submissions())
+    stocked = {sku for _, sku in scenario.first_delivery(orders)}
+    for bundle, components in scenario.BUNDLES.items():
+        assert northwind.demand(orders)[bundle]
+        assert bundle not in stocked
+        assert stocked >= components.keys()
