@@ -491,6 +491,7 @@ class FindLostCalls(Struct, frozen=True, kw_only=True):
     - `refund_ordinals`: those of the approved refunds that are not sent, followed by the next free ordinal.
     - `next_parcel`: the number of the next new parcel, or 0 if all goods have shipped or are cancelled.
     - `next_return`: the number of the next return, or 0 if no parcel has shipped.
+    - `next_edit`: the number of the pending or the next edit, or 0 if there can be none. `edit_token` is the pending one's.
     - `sender`: who dispatches new parcels. Of several, the one that needs the most lookups at the carrier.
     - `lost_period`: when the lost calls can have been made. None if `orderwright recover` has listed that period.
     - `listed`: what that command found for this order. `payments_listed` means that it includes all payment operations.
@@ -519,6 +520,8 @@ class FindLostCalls(Struct, frozen=True, kw_only=True):
     payments_listed: bool
     controls: dict[str, str]
     staff_buy_labels: bool = False
+    next_edit: int = 0
+    edit_token: str = ""
 
 
 class LostCall(Struct, frozen=True, kw_only=True):

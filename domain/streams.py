@@ -131,4 +131,4 @@ def order_of_key(key: str) -> str:
 
 def parcel_of_key(key: str) -> int:
     """Return the parcel number in an idempotency key, or 0 if the call concerns the whole order."""
-    return int(subject_of_key(key).partition("+")[2] or 0)
+    return split_fulfillment_id(subject_of_key(key))[1]

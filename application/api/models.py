@@ -86,7 +86,7 @@ class OrderEdit:
     status: str
     """`pending`, `applied` or `refused`."""
     reason: str | None
-    """Why the edit was refused: `too_late`, `payment_failed` or `payment_changed`."""
+    """Why the edit was refused: `too_late`, `payment_failed`, `payment_changed`, or `lost` in a database restore."""
     removed: tuple[Units, ...]
     added: tuple[Units, ...]
     requested_at: datetime

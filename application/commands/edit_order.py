@@ -102,7 +102,9 @@ class EditOrder(OrderCommand):
         applied = editing.apply(view.order, edit, view.handed_over(), edit.at)
         edited = edits.as_edited(view, edit, edit.at)
         before, value = value_remaining(view).amount, value_remaining(edited).amount
-        refunded = _money(view, to_refund(view, value) - (to_refund(view, before) if view.order.cancelled else 0))
+        refunded = _money(
+            view, to_refund(view, value) - (to_refund(view, before) if view.order.cancelled or view.order.edits else 0)
+        )
         changed = [*applied.stood_down, *(item.fulfillment_id for item in applied.reduced)]
         return Effect(
             units=with_skus(view, by_line(edit.units)),
@@ -179,7 +181,10 @@ class EditOrder(OrderCommand):
                 "say how the shop has collected it",
                 field="payment",
             )
-        if edit.token.startswith(context.policy.paid_before) and edit.token in view.order.payment_tokens():
+        if edit.token.startswith(context.policy.paid_before) and edit.token in (
+            *view.order.payment_tokens(),
+            *view.payment.references(),
+        ):
             raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")
 
 

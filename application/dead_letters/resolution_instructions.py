@@ -12,7 +12,7 @@ from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried,
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
-from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
+from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
 from orderwright.domain.streams import dead_letter_stream
 
 
@@ -54,6 +54,9 @@ def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderVi
     operation = view.payment.open
     amount = f" of {format_money(operation.amount)}" if operation and operation.amount else ""
     key = f" The idempotency key was {operation.key}." if operation else ""
+    if job.step is Step.SURCHARGE:
+        surcharge = view.payment.surcharges[job.part]
+        amount, key = f" of {format_money(surcharge.amount)}", f" The idempotency key was {surcharge.open_key}."
     return _UNKNOWN_OUTCOME.format(
         id=record.id,
         order=decode_id(job.order_id),
@@ -62,7 +65,7 @@ def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderVi
         key=key,
         did=manual.if_happened,
         did_not=manual.if_not,
-        taken=_CAPTURED_AT_CHECKOUT if job.step is Step.AUTHORIZE else "",
+        taken=_CAPTURED_AT_CHECKOUT if is_authorization(view, job) else "",
     )
 
 

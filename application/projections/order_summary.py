@@ -13,7 +13,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
-from orderwright.domain.payment.surcharge import edit_of
+from orderwright.domain.payment.surcharge import edit_of, is_capture_id
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Units
 
@@ -182,6 +182,7 @@ def _lines_cancelled(row: OrderSummary, event: orders.LinesCancelled) -> None:
 
 def _edited(row: OrderSummary, event: orders.OrderEdited) -> None:
     row.total, row.risk = event.total.amount, None
+    row.payment = _payment_status(row) if row.payment == "overcharged" else row.payment
     row.lines += len(event.lines)
     row.units += sum(line.quantity for line in event.lines)
     row.units_cancelled += _count(event.units)
@@ -200,6 +201,8 @@ def _assignment_extended(row: OrderSummary, event: orders.AssignmentExtended) ->
 
 def _closed(row: OrderSummary, event: orders.OrderClosed | orders.OutcomeCorrected) -> None:
     row.outcome = event.outcome
+    if row.refunded and row.payment == "none":  # only an edit was paid
+        row.payment = _payment_status(row)
 
 
 # --- payment events ---
@@ -208,7 +211,8 @@ def _closed(row: OrderSummary, event: orders.OrderClosed | orders.OutcomeCorrect
 def _authorized(row: OrderSummary, event: payments.Authorized) -> None:
     row.voided = row.authorized - row.captured  # the remainder of any earlier authorization has expired
     row.authorized += event.amount.amount
-    row.payment = _payment_status(row) if row.captured or row.payment == "unpaid" else "authorized"
+    is_first = row.payment in {"none", "authorized"}  # only the payment of an edit can have been captured
+    row.payment = _payment_status(row) if (row.captured and not is_first) or row.payment == "unpaid" else "authorized"
 
 
 def _captured(row: OrderSummary, event: payments.Captured) -> None:
@@ -227,9 +231,7 @@ def _captured_externally(row: OrderSummary, event: payments.CapturedExternally) 
 
 def _surcharge_changed(row: OrderSummary, event: payments.PaymentEvent) -> None:
     """Count the second payment of an edit once it is captured."""
-    if not (isinstance(event, payments.Captured) or (isinstance(event, payments.Authorized) and event.taken)):
-        return
-    if event.amount.currency == row.currency:
+    if isinstance(event, payments.Captured) and event.amount.currency == row.currency:
         row.captured += event.amount.amount
         row.authorized += event.amount.amount
 
@@ -266,7 +268,7 @@ def _voided(row: OrderSummary, event: payments.Voided) -> None:
         row.payment = "voided" if row.payment == "none" else row.payment
         return
     row.voided += event.amount.amount
-    row.payment = "voided" if row.payment == "authorized" else _payment_status(row)
+    row.payment = "voided" if row.payment == "authorized" and not row.refunded else _payment_status(row)
 
 
 def _refunded(
@@ -274,7 +276,13 @@ def _refunded(
 ) -> None:
     if event.amount.currency == row.currency:
         row.refunded += event.amount.amount
-        row.payment = _payment_status(row)
+        row.payment = row.payment if _concerns_only_an_edit(row, event) else _payment_status(row)
+
+
+def _concerns_only_an_edit(row: OrderSummary, event: object) -> bool:
+    """Return whether a refund returns the payment of an edit while the order's own payment is still to be captured."""
+    is_waiting = row.payment in {"none", "authorized"} and row.outcome is None
+    return is_waiting and is_capture_id(getattr(event, "fulfillment_id", ""))
 
 
 def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
@@ -285,7 +293,7 @@ def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
 def _refund_bounced(row: OrderSummary, event: payments.RefundBounced | payments.ExternalRefundFailed) -> None:
     if event.amount.currency == row.currency:
         row.refunded -= event.amount.amount
-        row.payment = _payment_status(row)
+        row.payment = row.payment if _concerns_only_an_edit(row, event) else _payment_status(row)
 
 
 def _payment_status(row: OrderSummary) -> str:

@@ -18,7 +18,7 @@ from orderwright.domain.personal import Note, Person, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 
 OptionalEmail = Literal["placed", "delayed"]
-EditRefusal = Literal["too_late", "payment_failed", "payment_changed"]
+EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "lost"]
 HOLD_RULE_ACTOR = "hold_rule"
 
 
@@ -366,6 +366,7 @@ class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
             "too_late": "the goods have shipped or were cancelled",
             "payment_failed": f"its payment failed ({self.code or 'wrong amount'})",
             "payment_changed": "the order's payment no longer covers it",
+            "lost": "it was lost in a database restore",
         }[self.reason]
 
     def summary(self) -> str:

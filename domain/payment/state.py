@@ -141,6 +141,7 @@ class Refund(Struct, frozen=True, kw_only=True):
     shipping: int = 0
     automatic: bool = False
     approved_at: datetime | None = None
+    precedes_captures: bool = False
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -261,6 +262,10 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return whether the payment must be read from the provider now."""
         return self.sync_requested or (self.sync_incomplete and self.open is None)
 
+    def unsettled_surcharges(self) -> list[Surcharge]:
+        """Return the payments of edits that need another call or its result."""
+        return [item for item in self.surcharges.values() if not item.is_settled()]
+
     def references(self) -> tuple[str, ...]:
         """Return the gateway's references of all payments that the order has used."""
         external = [self.receipts[capture].authorization for capture in self.external_captures]
@@ -325,6 +330,10 @@ class Payment(Struct, frozen=True, kw_only=True):
         for refund in self.external_refunds.values():
             totals[refund.payment] += 0 if refund.failed else refund.amount.amount
         return totals
+
+    def refunded_externally_on(self, reference: str) -> int:
+        """Return the total of the external refunds on one authorization, in minor units."""
+        return self._external_refunds_by_payment()[reference]
 
     def prepaid_remainder(self) -> int:
         """Return the amount, in minor units, that the checkout captured and no parcel has used."""
@@ -553,7 +562,8 @@ def _apply_external_refund(payment: Payment, event: RefundedExternally | Externa
     failed = isinstance(event, ExternalRefundFailed)
     # Once an authorization for the difference has started or a refund is approved, its amount relies on the credit.
     in_use = payment.authorized is not None or payment.open is not None or bool(payment.refunds)
-    rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and not in_use
+    of_edit = any(item.reference == event.payment for item in payment.surcharges.values())
+    rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and not (in_use or of_edit)
     known = payment.external_refunds.get(event.reference)
     unsent = known.unsent if known else tuple(number for number, _, share in payment.shares() if share.is_unsent())
     refund = ExternalRefund(
@@ -593,7 +603,12 @@ def _apply_refund_promised(payment: Payment, event: RefundPromised) -> Payment:
     }
     automatic = event.by == "payment" and event.reason is RefundReason.NOT_SENT
     refund = Refund(
-        shares=shares, units=event.units, shipping=event.shipping, automatic=automatic, approved_at=event.at
+        shares=shares,
+        units=event.units,
+        shipping=event.shipping,
+        automatic=automatic,
+        approved_at=event.at,
+        precedes_captures=not payment.captured,
     )
     refunds = {**payment.refunds, event.number: refund}
     return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))

@@ -1,8 +1,8 @@
 """The second payment that an order edit needs if it raises the total.
 
 A surcharge is authorized and captured at once, on its own payment, so a failure cannot harm the order's authorization.
-It is recorded with the ordinary payment events, whose keys mark it: `ORDER:surcharge-EDIT:auth:1`. Once captured, it
-pays for the next parcels and can be refunded, like an external capture.
+It is recorded with the ordinary payment events, whose keys mark it: `ORDER:surcharge-EDIT:auth:1`. Once its edit is
+applied, it pays for the next parcels like an external capture. If the edit is refused, it is refunded.
 """
 
 from datetime import datetime
@@ -15,6 +15,8 @@ from orderwright.domain.payment import events
 from orderwright.domain.payment.events import Operation, PaymentEvent
 from orderwright.domain.values import Money
 
+ALREADY_USED = "payment_already_used"
+"""Decline code: the order already uses the checkout payment that an edit names."""
 _MARK = ":surcharge-"
 _KEY_NAMES = {"authorize": "auth", "capture": "capture", "void": "void"}
 
@@ -23,7 +25,8 @@ class Surcharge(Struct, frozen=True, kw_only=True):
     """The state of one edit's payment. `open` is the pending call, and `calls` counts the calls that were started.
 
     `status` is `authorized` until a capture starts, `uncapturable` until the void that follows a failed capture, and
-    `failed` once the payment has ended without money. `code` is the gateway's reason.
+    `failed` once the payment has ended without money. `code` is the gateway's reason, and `ended` holds the keys of the
+    calls that have a result.
     """
 
     amount: Money
@@ -34,6 +37,8 @@ class Surcharge(Struct, frozen=True, kw_only=True):
     calls: int = 0
     reference: str = ""
     code: str = ""
+    void_failed: bool = False
+    ended: tuple[str, ...] = ()
 
     def is_settled(self) -> bool:
         """Return whether the payment needs no further call."""
@@ -47,7 +52,11 @@ def key_of(order_id: str, edit: int, operation: Operation) -> str:
 
 def edit_of(event: object) -> int:
     """Return the number of the edit to whose payment an event belongs, or 0 for any other event."""
-    key = getattr(event, "key", "")
+    return edit_of_key(getattr(event, "key", ""))
+
+
+def edit_of_key(key: str) -> int:
+    """Return the number of the edit for whose payment an idempotency key is, or 0 for any other key."""
     return int(key.partition(_MARK)[2].partition(":")[0]) if _MARK in key else 0
 
 
@@ -56,16 +65,21 @@ def capture_id(order_id: str, edit: int) -> str:
     return f"{order_id}+s{edit}+0"
 
 
-def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: PLR0911 - one case per event
+def is_capture_id(fulfillment_id: str) -> bool:
+    """Return whether `capture_id` has built this ID."""
+    return fulfillment_id.partition("+")[2].startswith("s")
+
+
+def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: C901, PLR0911, PLR0912 - one case per event
     """Return the state after applying an event for which `edit_of` is not 0."""
     if isinstance(event, events.AuthorizationStarted):
         return Surcharge(amount=event.amount, open_key=event.key, open_since=event.at, calls=1)
     assert surcharge is not None  # noqa: S101 - the authorization comes first
-    ended = replace(surcharge, open=None)
+    ended = replace(surcharge, open=None, ended=(*surcharge.ended, surcharge.open_key))
     match event:
         case events.CaptureStarted() | events.VoidStarted():
             operation: Operation = "void" if isinstance(event, events.VoidStarted) else "capture"
-            return replace(ended, open=operation, open_key=event.key, open_since=event.at, calls=ended.calls + 1)
+            return replace(surcharge, open=operation, open_key=event.key, open_since=event.at, calls=ended.calls + 1)
         case events.Authorized():
             status: Literal["captured", "authorized"] = "captured" if event.taken else "authorized"
             return replace(ended, status=status, reference=event.reference, amount=event.amount)
@@ -73,7 +87,11 @@ def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # no
             return replace(ended, status="captured")
         case events.CaptureFailed() | events.OperationNotDone(operation="capture"):
             return replace(ended, status="uncapturable", code=getattr(event, "code", "not_done"))
-        case events.AuthorizationDeclined() | events.Voided() | events.VoidFailed() | events.OperationNotDone():
-            return replace(ended, status="failed", code=ended.code or getattr(event, "code", "not_done"))
+        case events.Voided():
+            return replace(ended, status="failed")
+        case events.VoidFailed() | events.OperationNotDone(operation="void"):
+            return replace(ended, status="failed", void_failed=True)
+        case events.AuthorizationDeclined() | events.OperationNotDone():
+            return replace(ended, status="failed", code=getattr(event, "code", "not_done"))
         case _:
             return surcharge

@@ -50,7 +50,25 @@ def unused_credit(view: OrderView) -> int:
     amounts = {**payment.captured, **payment.settled}
     collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
     credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
-    return max(0, credit - (value.amount - collected))
+    return max(0, credit - unapplied_surcharges(view) - (value.amount - collected))
+
+
+def unapplied_surcharges(view: OrderView) -> int:
+    """Return the money captured for pending and refused edits, in minor units. It pays for no goods.
+
+    The payment of an edit that a restore has lost does pay for goods, unless it had been refunded by then.
+    """
+    payment, total = view.payment, 0
+    for number, surcharge in payment.surcharges.items():
+        edit, placed = view.order.edits[number - 1], view.order.placed
+        if edit.status == "applied" or surcharge.status != "captured":
+            continue
+        if edit.refusal and edit.refusal.reason == "lost":
+            refunds = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
+            total += sum(refund.amount.amount for refund in refunds if refund.payment == surcharge.reference)
+        elif placed and surcharge.amount.currency == placed.total.currency:
+            total += surcharge.amount.amount
+    return total
 
 
 def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Money:

@@ -3,15 +3,19 @@
 from datetime import datetime
 from typing import Literal
 
-from msgspec.structs import replace
-
 from orderwright.domain.order import editing
 from orderwright.domain.order.events import EditRefusal, EditRequested
 from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.capture_amounts import unused_credit, value_ordered, value_paid, value_remaining
 from orderwright.domain.process.custom_steps.progress import unrepeatable_step
 from orderwright.domain.process.order_view import OrderView, extend
-from orderwright.domain.process.payment_balance import unexplained_external_refunds
+from orderwright.domain.process.payment_balance import (
+    balance,
+    repaid,
+    returned_overpayment,
+    unexplained_external_refunds,
+)
+from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.streams import order_stream
 
 
@@ -28,12 +32,12 @@ def as_edited(view: OrderView, edit: EditRequested, at: datetime) -> OrderView:
 
 
 def amount_due(view: OrderView, edit: EditRequested) -> int:
-    """Return the value of the goods after the edit, less all that the customer has paid or approved."""
-    captures = dict(view.payment.external_captures)
-    own = captures.pop(capture_id(view.order_id, edit.number), None)
-    view = replace(view, payment=replace(view.payment, external_captures=captures))
-    paid = own.amount if own and own.currency == value_ordered(view).currency else 0
-    return max(0, _to_collect(as_edited(view, edit, edit.at)) - _approved(view) - paid)
+    """Return by how much the edit raises the value of the goods, less the money that is held and pays for no goods."""
+    before, surcharge = value_remaining(view), view.payment.surcharges.get(edit.number)
+    increase = value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
+    if surcharge and surcharge.status == "captured" and surcharge.amount.currency == before.currency:
+        increase -= surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
+    return max(0, increase - _spare(view))
 
 
 def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
@@ -45,22 +49,32 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     due, surcharge = amount_due(view, edit), view.payment.surcharges.get(edit.number)
     if not due:
         return "apply"
-    if surcharge:
-        return "charge" if surcharge.status in {"started", "authorized"} else "payment_failed"
-    return "charge" if edit.token and due <= edit.due else "payment_changed"
+    if surcharge is None:
+        return "charge" if edit.token and due <= edit.due else "payment_changed"
+    if surcharge.status in {"started", "authorized"}:
+        return "charge" if due <= surcharge.amount.amount else "payment_changed"
+    return "payment_failed" if surcharge.code or surcharge.status == "captured" else "payment_changed"
 
 
-def _to_collect(view: OrderView) -> int:
-    return max(0, value_remaining(view).amount - value_paid(view).amount - unused_credit(view))
+def checkout_tokens(view: OrderView, policy: Policy) -> list[str]:
+    """Return the tokens of the edits that name a checkout payment."""
+    return [edit.request.token for edit in view.order.edits if edit.request.token.startswith(policy.paid_before)]
+
+
+def _spare(view: OrderView) -> int:
+    """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
+    value, money = value_remaining(view), balance(view)
+    held = _approved(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
+    held -= unexplained_external_refunds(view, value.currency) + money.disputed
+    return max(0, held - (value.amount - value_paid(view).amount))
 
 
 def _approved(view: OrderView) -> int:
     """Return how much the order's own payment may still collect."""
-    payment, value = view.payment, value_ordered(view)
+    payment = view.payment
     if payment.authorized is None:
-        is_untouched = not (payment.external_captures or payment.open or payment.declined)
-        available = value_ordered(view, original=True).amount if is_untouched else 0
-    else:
-        is_usable = payment.holds_money() and (payment.taken or not (payment.one_capture and payment.drawn_on))
-        available = payment.remainder() if is_usable and not payment.closed_by_capture else 0
-    return max(_to_collect(view), available - unexplained_external_refunds(view, value.currency))
+        of_edits = {capture_id(view.order_id, number) for number in payment.surcharges}
+        is_untouched = not (payment.external_captures.keys() - of_edits or payment.open or payment.declined)
+        return value_ordered(view, original=True).amount if is_untouched else 0
+    is_usable = payment.holds_money() and (payment.taken or not (payment.one_capture and payment.drawn_on))
+    return payment.remainder() if is_usable and not payment.closed_by_capture else 0

@@ -475,10 +475,16 @@ def _refused_edits(view: OrderView) -> Iterator[Item]:
             continue
         request, key = edit.request, f"edit-{edit.request.number}"
         surcharge, action = view.payment.surcharges.get(request.number), "Tell the customer, or edit the order again."
+        due = format_money(surcharge.amount if surcharge else _money(view, request.due))
         if surcharge and surcharge.status == "captured":
-            action += f" The {format_money(surcharge.amount)} paid for the edit counts toward the order or is refunded."
-        elif request.paid_by or (request.token and not surcharge):
-            action += f" If you have collected {format_money(_money(view, request.due))} for the edit, pay it back."
+            fate = "counts toward the order" if edit.refusal.reason == "lost" else "is refunded automatically"
+            action += f" Unless it was already refunded, the {due} paid for the edit {fate}."
+        elif surcharge and surcharge.void_failed:
+            action += f" Its authorization of {due} was not voided, so check it at the payment provider."
+        elif request.paid_by:
+            action += f" Pay back the {due} that you have collected for the edit."
+        elif request.token and not (surcharge or edit.refusal.code):
+            action += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
         yield Item(
             kind=Kind.EDIT,
             key=key,

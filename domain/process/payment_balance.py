@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from orderwright.domain.payment import Payment
+from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.capture_amounts import (
     has_credit,
+    unapplied_surcharges,
     unused_credit,
     value_handed_over,
     value_not_cancelled,
@@ -53,6 +55,7 @@ def balance(view: OrderView) -> Balance:
     kept = received - approved - unapproved - lost
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
     intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
+    overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
     return Balance(
         received=received,
         refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
@@ -63,7 +66,7 @@ def balance(view: OrderView) -> Balance:
         lost=lost,
         kept=kept,
         shipped=shipped.amount,
-        overpaid=max(0, kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))),
+        overpaid=max(0, overpaid),
         shortfall=max(0, min(unexplained_external_refunds(view, currency) - intended, shipped.amount - kept)),
     )
 
@@ -84,6 +87,17 @@ def _prepaid_total(payment: Payment) -> int:
     return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
 
 
+def _reserves_credit(view: OrderView) -> bool:
+    """Return whether a worker will refund any excess. Until all goods have shipped, another edit can still use it."""
+    return bool(view.order.edits) and (view.order.editing is not None or view.has_unshipped_goods())
+
+
+def returned_overpayment(view: OrderView) -> int:
+    """Return what operators refunded before anything was paid for, which can only have been an overpayment."""
+    refunds = view.payment.refunds.values()
+    return sum(refund.amount() for refund in refunds if refund.precedes_captures and not refund.automatic)
+
+
 def repaid(view: OrderView) -> int:
     """Return the captured amount that an operator paid back outside the gateway. It must not be refunded again."""
     return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
@@ -96,11 +110,15 @@ def refund_limit(view: OrderView) -> int:
     """
     total = value_not_cancelled(view)
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
+    if _reserves_credit(view):
+        pending = view.order.editing and view.payment.refundable(capture_id(view.order_id, view.order.editing.number))
+        reserved = max(reserved, unused_credit(view) - returned_overpayment(view)) + (pending or 0)
     return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
 
 
 def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
     """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
+    credit -= returned_overpayment(view) if view.order.edits else 0
     # An operator may have recorded an external capture as "paid elsewhere".
     credit = max(0, credit - sum(amount.amount for amount in view.payment.settled.values()))
     return prepaid + credit - repaid(view) - unexplained_external_refunds(view, value_paid(view).currency)
@@ -113,12 +131,12 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
     """
     payment, placed = view.payment, view.order.placed
     unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
-    if placed is None or not (unshipped or has_credit(view)) or payment.has_open_dispute():
+    if placed is None or not (unshipped or has_credit(view)) or payment.has_open_dispute() or view.order.editing:
         return
     for currency in sorted({placed.total.currency, *(c.currency for c in payment.external_captures.values())}):
         if currency == placed.total.currency:
-            credit = unused_credit(view) if view.order.cancelled or payment.surcharges else 0
-            due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit)
+            credit = unused_credit(view) if view.order.cancelled or view.order.edits else 0
+            due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit) + unapplied_surcharges(view)
         else:
             due = payment.captured_externally(currency) - payment.returned_credit(currency)
             due -= unexplained_external_refunds(view, currency)

@@ -25,6 +25,7 @@ def compare(
 ) -> tuple[tuple[str, tuple[OrderStreamEvent, ...]], ...]:
     """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
     before, stream = view.payment, payment_stream(view.order_id)
+    states = {token: state for token, state in states.items() if not _is_being_charged(view, token, state)}
     events: list[payments.PaymentEvent] = []
     for state in states.values():
         found = list(differences(view.order_id, view.payment, state, now))
@@ -39,7 +40,7 @@ def compare(
         commands.append(
             ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="the customer has paid", by="payment", at=now)
         )
-    for reason, note in _holds(view, before, events):
+    for reason, note in _holds(view, before, events, _payments_of_edits(view, states)):
         commands.append(PlaceHold(reason=reason, note=note, by="payment", at=now))
     commands += fraud_alerts.hold_changes(view, events, now)
     holds = tuple(orders.DECIDER.decide_all(commands, view.order))
@@ -75,6 +76,26 @@ def reverses_payment(payment: payments.Payment, event: object) -> bool:
             return False
 
 
+def _is_being_charged(view: OrderView, token: str, state: PaymentState) -> bool:
+    """Return whether the step `surcharge` has yet to record this payment. Comparing it now would count it twice."""
+    payment, edit = view.payment, view.order.editing
+    if state.reference in payment.references() or token in view.order.payment_tokens():
+        return False
+    is_next = edit is not None and edit.token == token and edit.number not in payment.surcharges
+    return is_next or any(
+        not item.is_settled() and (state.reference == item.reference or token == view.order.edits[n - 1].request.token)
+        for n, item in payment.surcharges.items()
+    )
+
+
+def _payments_of_edits(view: OrderView, states: Mapping[str, PaymentState]) -> set[str]:
+    """Return the references of the payments that were made for edits."""
+    tokens = {edit.request.token for edit in view.order.edits}
+    named = {state.reference for token, state in states.items() if token in tokens}
+    own = {state.reference for token, state in states.items() if token in view.order.payment_tokens()}
+    return (named - own) | {item.reference for item in view.payment.surcharges.values() if item.reference}
+
+
 def _unused_payments(view: OrderView, states: Mapping[str, PaymentState]) -> Iterator[payments.UnusedPayment]:
     for token, state in states.items():
         if state.reference not in view.payment.accepted and (state.capturable or state.awaiting_customer):
@@ -90,7 +111,7 @@ def _is_covered(view: OrderView, unused: Sequence[payments.UnusedPayment]) -> bo
 
 
 def _holds(
-    view: OrderView, before: payments.Payment, events: Sequence[payments.PaymentEvent]
+    view: OrderView, before: payments.Payment, events: Sequence[payments.PaymentEvent], of_edits: set[str]
 ) -> Iterator[tuple[HoldReason, str]]:
     if view.order.is_ending():
         return
@@ -99,6 +120,12 @@ def _holds(
         amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
     )
     kept = captured.amount - view.payment.returned_credit(total.currency)
+    is_overpaid = kept - sum(map(view.payment.captured_on, of_edits)) > value_ordered(view, original=True).amount
+    unapplied = [
+        item.reference
+        for number, item in view.payment.surcharges.items()
+        if item.status == "captured" and view.order.edits[number - 1].status == "pending"
+    ]
     amounts = f"{format_money(captured)} captured, {format_money(total)} ordered"
     for event in events:
         match event:
@@ -106,8 +133,10 @@ def _holds(
                 # Staff ended the authorization, so the saved card is not charged without an operator's decision.
                 note = f"the authorization was released at the provider: {amounts}, {format_money(due)} still to pay"
                 yield HoldReason.AWAITING_PAYMENT, note
-            case payments.CapturedExternally() if unshipped and kept > total.amount:
+            case payments.CapturedExternally() if unshipped and is_overpaid:
                 yield HoldReason.PAYMENT_REVIEW, f"overpaid: {amounts}"
+            case payments.RefundedExternally() if event.payment in unapplied:
+                pass  # the edit is refused unless the rest covers it
             case payments.RefundedExternally(amount=amount) if unshipped and reverses_payment(view.payment, event):
                 note = f"{format_money(amount)} refunded at the provider, {format_money(total)} ordered"
                 yield HoldReason.PAYMENT_REVIEW, note

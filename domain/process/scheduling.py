@@ -125,7 +125,9 @@ def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
         return (Step.SYNC, 0, sync_ordinal(view)) not in failed
     if key.step is Step.ALLOCATE:
         return not view.order.plans
-    return key.step in {Step.AUTHORIZE, Step.VOID, Step.EXPIRE, Step.CLOSE, *_DISPATCH_STEPS}
+    if key.step is Step.CANCEL:
+        return key.part == EDIT
+    return key.step in {Step.AUTHORIZE, Step.VOID, Step.EXPIRE, Step.CLOSE, Step.SURCHARGE, *_DISPATCH_STEPS}
 
 
 def _job(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredJob:
@@ -156,7 +158,7 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     if (refund := _next_refund(view)) is not None:
         yield refund
         return
-    done = not (order.cancelling or order.editing or order.to_plan()) and not _has_unpaid_parcel(view)
+    done = not (order.cancelling or order.to_plan()) and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
         if done or (payment.lapsed and not handing_over):
@@ -271,12 +273,16 @@ def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
         return
     for job in _cancellation_jobs(view, EDIT, number):
         needs_money = job.key.step is Step.CANCEL and edits.next_action(view) == "charge"
-        yield _job(view, Step.SURCHARGE, number) if needs_money else job
+        if not needs_money:
+            yield job
+        elif HoldReason.RECOVERY not in view.order.holds:  # the lost time may include this payment
+            yield _job(view, Step.SURCHARGE, number)
 
 
 def _unsettled_surcharge_jobs(view: OrderView) -> Iterator[DesiredJob]:
+    """Yield the next call of each edit's payment. A cancellation comes first, because it decides what is due."""
     for number, surcharge in view.payment.surcharges.items():
-        if not surcharge.is_settled():
+        if not surcharge.is_settled() and (surcharge.open or not view.order.cancelling):
             yield _job(view, Step.SURCHARGE, number, surcharge.calls + (surcharge.open is None))
 
 
@@ -539,7 +545,7 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     order, payment = view.order, view.payment
     if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy) or _was_never_assessed(view):
         return
-    if order.editing or (order.closed and not _has_wrong_outcome(view)):
+    if order.editing or payment.unsettled_surcharges() or (order.closed and not _has_wrong_outcome(view)):
         return
     parcels = [view.fulfillments.get(fulfillment_number(a.fulfillment_id)) for a in order.assignments]
     if any(parcel is None or not parcel.handed_over or parcel.under_way() for parcel in parcels):

@@ -11,6 +11,7 @@ from datetime import datetime
 
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc
 from orderwright.domain.values import Money
 
@@ -80,8 +81,9 @@ def recorded_authorizations(events: Iterable[payments.PaymentEvent]) -> list[Rec
     for event in events:
         if isinstance(event, payments.Authorized):
             authorizations.append(RecordedAuthorization(event))
-        elif isinstance(event, payments.Captured) and authorizations:
-            authorizations[-1].captures.append(event)
+        elif isinstance(event, payments.Captured):
+            for recorded in [item for item in authorizations if edit_of(item.authorized) == edit_of(event)][-1:]:
+                recorded.captures.append(event)
         elif isinstance(event, payments.CapturedExternally):
             for recorded in authorizations:
                 if recorded.authorized.reference == event.payment:

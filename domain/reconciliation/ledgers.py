@@ -86,7 +86,7 @@ def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, Re
         elif isinstance(event, payments.Authorized) and event.taken:
             prepaid.add(event.taken)
             done = replace(operations[event.key], operation="capture", state="done", since=event.at)
-            operations[event.key] = replace(done, reference=event.taken)
+            operations[event.key] = replace(done, reference=event.taken, amount=event.amount)
         elif isinstance(event, payments.Captured) and event.reference in prepaid:
             del operations[event.key]
         elif kind in COMPLETED:

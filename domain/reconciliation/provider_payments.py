@@ -46,11 +46,14 @@ def compare(
         has_money = actual.capturable or actual.captured > actual.refunded
         kind = "unknown here" if has_money and now - actual.at >= grace_period else ""
         here = "no payment has this reference"
-    if not kind or (payment.open and now - payment.open.started_at < grace_period):
+    pending = [(payment.open.operation, payment.open.started_at)] if payment.open else []
+    if reference not in payment.references():
+        pending += [(item.open or "capture", item.open_since or now) for item in payment.unsettled_surcharges()]
+    if not kind or any(now - since < grace_period for _, since in pending):
         return None
-    if payment.open:
+    for operation, since in pending:
         kind = "unanswered here"
-        here += f"; {payment.open.operation} open since {format_utc(payment.open.started_at)}"
+        here += f"; {operation} open since {format_utc(since)}"
     there = _describe(actual.currency, actual.captured, actual.refunded)
     if actual.capturable:
         there += f", {format_money(Money(amount=actual.capturable, currency=actual.currency))} authorized"

@@ -16,6 +16,7 @@ from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall, LostCalls, Pending
+from orderwright.domain.payment.surcharge import capture_id, edit_of, key_of
 from orderwright.domain.personal import Person
 from orderwright.domain.streams import fulfillment_id, subject_of_key
 from orderwright.domain.values import NO_ADDRESS, Money
@@ -127,12 +128,16 @@ class _Search:
             self.calls |= {call.key: call for call in gateway.calls_of(request)}
         else:
             self._series(f"{request.order_id}:auth", self._authorization)
+            if request.next_edit:
+                _until_gap(request.next_edit, self._find_surcharge)
             if self._add_listed():  # the gateway's lookups have expired, so those of the others may have too
                 unverifiable |= self._services_with_lookup()
         if self._references() or not request.due.amount:  # nothing else happens before the authorization
             parcels = self._find_parcels()
             if self._references() and not isinstance(gateway, PaymentHistory):
                 self._find_payment_operations(parcels)
+        if not (self._references() or isinstance(gateway, PaymentHistory)) and (captures := self._captures()):
+            self._find_refunds(sorted(captures), "")  # only an edit was paid
         references = self._references() if request.read_payments else ()
         read = outside.ReadPayments(order_id=request.order_id, references=references)
         return LostCalls(
@@ -167,7 +172,7 @@ class _Search:
             call.answer.reference
             for key, call in self.calls.items()
             if ":auth:" in key and isinstance(call.answer, outside.PaymentAuthorized | outside.PaymentCaptured)
-            if not call.other_payment
+            if not (call.other_payment or edit_of(call))
         ]
         return tuple(dict.fromkeys([*self.request.payments, *found]))
 
@@ -193,13 +198,43 @@ class _Search:
         self._series(
             f"{request.order_id}:void", lambda key: self._payment(outside.VoidPayment(key=key, authorization=reference))
         )
-        captured = {
-            subject_of_key(key) for key, call in self.calls.items() if isinstance(call.answer, outside.PaymentCaptured)
-        }
+        captured = self._captures()
         if request.order_id in captured:  # the checkout captured the payment, which the order divides among its parcels
             captured = {fulfillment_id(request.order_id, 0), *parcels}
         if captured := captured | set(request.captured):
             self._find_refunds(sorted(captured), reference)
+
+    def _captures(self) -> set[str]:
+        """Return the IDs of the lost captures, as the keys of their refunds have them."""
+        return {
+            capture_id(self.request.order_id, edit) if (edit := edit_of(call)) else subject_of_key(key)
+            for key, call in self.calls.items()
+            if isinstance(call.answer, outside.PaymentCaptured)
+        }
+
+    def _find_surcharge(self, edit: int) -> bool:
+        """Search the calls for one edit's payment. Return whether there are any."""
+        order_id, amount = self.request.order_id, self.request.due
+        token = self.request.edit_token if edit == self.request.next_edit else ""
+        first = outside.AuthorizePayment(
+            key=key_of(order_id, edit, "authorize"),
+            order_id=order_id,
+            amount=amount,
+            token=token or self.request.tokens[-1],
+        )
+        found = self._payment(first)
+        if found is None or isinstance(found.answer, Pending):  # the job of a pending call finishes it
+            return found is not None
+        self.calls[found.key] = found
+        if isinstance(found.answer, outside.PaymentAuthorized):
+            reference, amount = found.answer.reference, found.answer.amount
+            for request in (
+                outside.CapturePayment(key=key_of(order_id, edit, "capture"), authorization=reference, amount=amount),
+                outside.VoidPayment(key=key_of(order_id, edit, "void"), authorization=reference),
+            ):
+                if (call := self._payment(request)) and not isinstance(call.answer, Pending):
+                    self.calls[call.key] = call
+        return True
 
     def _find_refunds(self, captures: list[str], reference: str) -> None:
         def look_up(key: str) -> LostCall | None:

@@ -16,8 +16,10 @@ _ADDITIONS = ("SentAnyway", "UnitsRestored", "UnitsAdded")
 def causes_come_first(evidence: Evidence) -> Findings:
     for order_id, events in evidence.orders.items():
         model, positions = OrderModel(order_id), Positions()
+        lost = {e.data["number"] for e in events if e.type == "EditRefused" and e.data["reason"] == "lost"}
         for event in events:
             rule = _requires_pending_edit if event.surcharge else _RULES.get(event.type)
+            rule = None if event.surcharge in lost else rule  # the restored database does not know what was approved
             for problem in rule(event, model, positions) if rule else ():
                 yield order_id, f"{event.type} at {event.position} {problem}"
             model.apply(event)

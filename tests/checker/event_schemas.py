@@ -137,7 +137,7 @@ SHAPES: dict[str, dict[str, Any]] = {
     },
     "EditRefused": {
         "number": "count",
-        "reason": {"too_late", "payment_failed", "payment_changed"},
+        "reason": {"too_late", "payment_failed", "payment_changed", "lost"},
         "at": "timestamp",
         "code?": "nonblank",
     },

@@ -113,18 +113,24 @@ def _check_amounts(order_id: str, events: Sequence[Event], lost: Collection[int]
 
 
 def _check_edited_amounts(order_id: str, events: Sequence[Event], lost: Collection[int]) -> Findings:
-    """Check that each capture is the price of all paid parcels, less the money held when the capture started."""
+    """Check that each capture is the price of all paid parcels, less the money held when the capture started.
+
+    The payment for an edit counts once the edit is applied, or if a restore has lost the edit.
+    """
     model, paid, collected, credit, usable = OrderModel(order_id), set[str](), 0, 0, 0
+    counted: set[str] = set()
     for event in events:
         model.apply(event)
         data = event.data
-        if event.position in lost or (event.surcharge and (event.type == "Captured" or data.get("taken"))):
+        if event.type == "OrderEdited" or (event.type == "EditRefused" and data["reason"] == "lost"):
+            counted.add(f"{order_id}+s{data['number']}+0")
+        elif event.position in lost:
             credit += data["amount"]["amount"]
         elif event.type == "RefundPromised" and data["reason"] == "not_sent":
-            credit -= sum(s["amount"]["amount"] for s in data["shares"] if s["fulfillment_id"] in model.surcharges)
+            credit -= sum(s["amount"]["amount"] for s in data["shares"] if s["fulfillment_id"] in counted)
         elif event.type == "CaptureStarted" and not event.surcharge:
-            usable = credit
-        elif event.type in ("Captured", "ParcelSettled"):
+            usable = credit + sum(model.surcharges.get(capture, 0) for capture in counted)
+        elif event.type in ("Captured", "ParcelSettled") and not event.surcharge:
             paid.add(data["fulfillment_id"])
             price = model.price_of(parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid)
             due = {**model.placed["total"], "amount": max(price - collected - usable, 0)}

@@ -5,13 +5,15 @@ from tests.checker.reference_model import OrderModel
 
 def payment_status(model: OrderModel) -> str:
     captured = sum(model.captured.values())
-    if model.authorized is None:
+    # Until the order's own payment is used, a refund can only return that of an edit.
+    is_refunded = model.refunded and (model.captured or model.voided or model.outcome or not model.surcharges)
+    if model.authorized is None and not is_refunded:
         return "voided" if model.has_void else "none"
     parcels = model.parcels.values()
     for status in ("unpaid", "written_off"):
         if any(parcel.money == status for parcel in parcels):
             return status
-    if model.refunded:
+    if is_refunded:
         return "refunded" if model.refunded >= captured + sum(model.surcharges.values()) else "partially_refunded"
     elsewhere = sum(parcel.settled or 0 for parcel in parcels)
     if not model.captured and not elsewhere:

@@ -13,6 +13,7 @@ parser = argparse.ArgumentParser(prog="python -m tests.payments", description=__
 parser.add_argument("history", nargs="?", help="print this history's actions, requests and events")
 parser.add_argument("--seed", type=int, default=0, help="the first seed")
 parser.add_argument("--count", type=int, default=1000, help="the number of seeds")
+parser.add_argument("--edits", action="store_true", help="add order edits to the histories")
 arguments = parser.parse_args()
 structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
 
@@ -20,6 +21,6 @@ if arguments.history:
     run(arguments.history, print)
 else:
     for seed in range(arguments.seed, arguments.seed + arguments.count):
-        if violation(generate(seed)):
-            history = shrink(generate(seed))
+        if violation(history := generate(seed, edits=arguments.edits)):
+            history = shrink(history)
             sys.exit(f"seed {seed}: {violation(history)}\n{history}")

@@ -38,6 +38,15 @@ AT_STRIPE = {
 }
 RADAR = {"review": 5, "warn": 2, "approve": 4, "prevent listed": 1, "prevent listed 800": 1, "prevent unlisted 800": 1}
 RADAR_OPTIONS = ({"": 1, "unlink_reviews": 1}, {"": 5, "subscription": 1})
+EDITS = {"add": 4, "upgrade": 3, "downgrade": 2, "remove": 1, "remove_last": 3}
+EDIT_PAYMENTS = (
+    {"manual": 3, "automatic": 3, "stored": 3, "paid_by": 2, "again": 1},
+    {"": 3, "session": 1},
+    {"": 2, "saved": 1},
+    {"": 4, "unpaid": 1},
+    {"": 6, "too_little": 1, "too_much": 1},
+)
+EDIT_OPTIONS = ({"": 6, "gift_card": 2, "only_gift_card": 1}, {"": 4, "steps": 1})
 WEBHOOKS = {"webhook": 5, "webhook 1": 1, "webhook 3": 1, "poll": 4}
 OPERATOR = {
     "ship": 7,
@@ -60,7 +69,8 @@ OPERATOR = {
 DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
 
 
-def generate(seed):
+def generate(seed, *, edits=False):
+    """Return a history. With `edits`, it is the same one with order edits added."""
     rng = Random(seed)
 
     def pick(weights):
@@ -83,6 +93,16 @@ def generate(seed):
         for _ in range(rng.randint(2, 5)):
             actions[index:index] = [action(), *["poll"] * rng.randrange(2)]
             index += rng.randint(2, 5)
+    if edits:
+        options += [option for group in EDIT_OPTIONS if (option := pick(group))]
+        options = [option for option in options if not (option == "digital" and "only_gift_card" in options)]
+        enabled, index = {"pay_edit": 1}, actions.index("submit") + 1
+        actions[index - 1] = pick({"submit": 3, "lag submit": 1})
+        for _ in range(rng.randint(1, 4)):
+            index += rng.choice([0, 0, 1, 3])
+            words = [pick({"": 4, "lag": 1}), "edit", pick(EDITS), *map(pick, EDIT_PAYMENTS)]
+            actions[index:index] = [" ".join(filter(None, words)), *[action()] * ("unpaid" in words)]
+            index += 1
     return _format(options, actions)
 
 

@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-PRICES = {"cup": 500, "pot": 3000, "ebook": 700}
+PRICES = {"cup": 500, "pot": 3000, "ebook": 700, "lid": 650, "vase": 3800}
 SHIPPING = 499
 NOTICE_WITHIN = timedelta(hours=2)
 """Even without a webhook, an older loss must stop the goods."""
@@ -39,6 +39,13 @@ class Oracle:
         self.approved_refunds = self.written_off = 0
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
         self.known_captures = Counter()
+        self.outside = 0  # paid by gift card, or collected by the shop for an applied edit
+        self.surcharges = 0  # what the customer has approved for edits
+        self.step = 1
+
+    def due(self, parcels):
+        """Return what Stripe is to collect for these parcels."""
+        return max(0, price(parcels) - self.outside) // self.step * self.step
 
     def captures(self):
         return Counter({intent["id"]: intent["amount_received"] for intent in self.account.all("payment_intent")})
@@ -76,7 +83,8 @@ class Oracle:
         """Check a capture that the product has just made. Captures that it could not know of are not its fault."""
         self.known_captures[intent_id] = self.captures()[intent_id]
         charged = self.known_captures.total() - self.returned
-        assert charged <= self.total, f"overcharge: {charged} captured for an order of {self.total}"
+        approved = self.total + self.surcharges
+        assert charged <= approved, f"overcharge: {charged} captured, but the customer approved {approved}"
 
     def check_release(self, parcels, processed_events):
         """Check that money covers all released parcels, as far as the product can know."""
@@ -88,7 +96,7 @@ class Oracle:
                 cover += 0 if known else loss.amount
             elif known and loss.object_id in in_effect and not loss.accepted:
                 cover -= loss.amount
-        assert price(parcels) <= cover, f"release: goods worth {price(parcels)} against {cover}"
+        assert self.due(parcels) <= cover, f"release: goods worth {self.due(parcels)} against {cover}"
 
     def check_ledger(self, payment):
         for intent, captured in self.captures().items():
@@ -117,7 +125,11 @@ class Oracle:
         An operator's refund may be goodwill or may return an overpayment, so it widens the acceptable range.
         """
         kept = self.captures().total() - sum(item["amount"] for item in self._refunds() + self._disputes())
-        value, owed, missing = price(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
+        outside = [item for item in items if item.key.startswith("outside-")]
+        unused = max(0, self.outside - price(shipped))
+        assert _listed(outside, "money_owed") >= unused, f"unlisted: {unused} paid outside Stripe buys no goods"
+        items = [item for item in items if item not in outside]
+        value, owed, missing = self.due(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
         state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
         minimum = value - self.approved_refunds - self.written_off
         assert kept - owed <= value, f"unlisted: surplus, {state}"

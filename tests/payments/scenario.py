@@ -13,11 +13,14 @@ from urllib.error import HTTPError
 
 from msgspec import structs
 
+from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.commands.payments import ChangePaymentToken, CollectPayment, RefundOrder
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import OrderEdited, SettledElsewhere
+from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process import OrderView, Policy, extend, order_problems
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
@@ -36,6 +39,13 @@ DAY = 24 * 60
 EVENT_RETENTION = timedelta(days=29)
 WORKER_KEY = "sk_test_worker"
 CARDS = {"good": "pm_card_visa", "bad": "pm_card_chargeDeclinedIncorrectCvc"}
+GIFT_CARDS = {"gift_card": 1200, "only_gift_card": 4999}
+EDITS = {
+    "add": {"add": [NewLine(sku="lid", quantity=1, amount=PRICES["lid"])]},
+    "upgrade": {"swap": [Swap(line=2, sku="vase", amount=PRICES["vase"])]},
+    "downgrade": {"swap": [Swap(line=2, sku="lid", amount=PRICES["lid"])]},
+    "remove": {"remove": {1: 1}},
+}
 
 
 def run(history, trace=lambda _line: None):
@@ -71,7 +81,9 @@ class Scenario:
             OrderLine(number=number, sku=sku, quantity=quantity, amount=PRICES[sku] * quantity, digital=sku == "ebook")
             for number, (sku, quantity) in enumerate(quantities.items(), 1)
         ]
-        self.oracle = Oracle(self.account, sum(line.amount for line in self.lines) + SHIPPING)
+        gift, step = sum(GIFT_CARDS.get(option, 0) for option in options), 100 if "steps" in options else 1
+        self.oracle = Oracle(self.account, (sum(line.amount for line in self.lines) + SHIPPING - gift) // step * step)
+        self.oracle.outside, self.oracle.step, self.collected = gift, step, {}
         self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
         self.polled_at = self.store.now()
         self.paused = self.lose_next = False
@@ -82,8 +94,8 @@ class Scenario:
 
         for sku in () if "backorder" in options else ("cup",) if "split" in options else ("cup", "pot"):
             self.stock(sku)
-        self.customer = self.account.customer()
-        self.token = self._checkout(options)
+        self.customer, self.edit_token = self.account.customer(), ""
+        self.token = self._checkout(options if self.oracle.total else {"stored"})
         if "unpaid" not in options:
             self.pay("good")
 
@@ -94,6 +106,13 @@ class Scenario:
             self.account.complete_customer_action(self.token, CARDS[card])
         elif self.token.startswith("pi_"):
             self.account.post(f"payment_intents/{self.token}/confirm", {"payment_method": CARDS[card]})
+
+    def pay_edit(self):
+        """Complete the latest payment that was created for an edit, however late."""
+        if self.edit_token.startswith("cs_"):
+            self.account.complete_customer_action(self.edit_token, CARDS["good"])
+        elif self.edit_token.startswith("pi_"):
+            self.account.post(f"payment_intents/{self.edit_token}/confirm", {"payment_method": CARDS["good"]})
 
     def dispute(self, amount=None):
         disputed = {dispute["payment_intent"] for dispute in self.account.all("dispute")}
@@ -163,6 +182,8 @@ class Scenario:
         if self.view.order.placed is None:
             not_before = self.store.now() + timedelta(days=10) if "preorder" in self.options else None
             placed = structs.replace(an_order(*self.lines), payment_token=self.token, not_before=not_before)
+            settled = (SettledElsewhere(by="Gift card", amount=self.oracle.outside),) if self.oracle.outside else ()
+            placed = structs.replace(placed, settled=settled, amount_step=self.oracle.step)
             self.bindings.add(self.token)
             self.store.append([order_placed_request(placed, self.store, self.shop.policy)])
 
@@ -177,7 +198,32 @@ class Scenario:
         self._execute(CancelOrder, lines={line: 1} if line else None)
 
     def refund(self, amount=None):
-        self.oracle.approved_refunds += self._execute(RefundOrder, amount=amount).refunded.amount
+        if refunded := self._execute(RefundOrder, amount=amount).refunded:
+            self.oracle.approved_refunds += refunded.amount
+
+    def edit(self, change, *how):
+        """Edit the order. `how` is `paid_by`, or the options of the payment for the amount that the preview shows."""
+        last = {"remove": {len(self.view.order.placed.lines): 1}} if self.view.order.placed else EDITS["remove"]
+        fields = EDITS.get(change, last)
+        for sku in ("lid", "vase"):
+            self.stock(sku)
+        with suppress(CommandRefused):
+            self._execute(EditOrder, **fields)
+            return
+        preview = self.shop.handler.execute(EditOrder(ORDER, paid_by="Cash", **fields), actor="ada", dry_run=True)
+        due = preview.effect.settled.amount
+        if "paid_by" in how:
+            self.collected[len(self.view.order.edits) + 1] = due
+            self._execute(EditOrder, paid_by="Cash", **fields)
+            return
+        overpaid = self.oracle.captures().total() - self.oracle.total  # it pays for the edit too
+        self.oracle.surcharges = max(self.oracle.surcharges, overpaid)
+        if "again" not in how or not self.edit_token:
+            self.edit_token = self._checkout(set(how), due, 200)
+            if "unpaid" not in how:
+                self.pay_edit()
+        self.oracle.surcharges += due + 200 * ({"automatic", "too_much"} <= set(how))
+        self._execute(EditOrder, payment=self.edit_token, **fields)
 
     def hold(self):
         self._execute(HoldOrder)
@@ -208,7 +254,7 @@ class Scenario:
 
     def wait(self, minutes):
         """Skip time, as in an outage that outlasts neither an idempotency key in use nor Stripe's event list."""
-        if minutes > DAY and self.view.payment.open:
+        if minutes > DAY and (self.view.payment.open or self.view.payment.unsettled_surcharges()):
             self.step("wait 2")
             self.step("wait 2")
         if self.store.now() + timedelta(minutes=minutes) - self.polled_at > EVENT_RETENTION:
@@ -334,6 +380,7 @@ class Scenario:
             if not stream.startswith("stock-"):
                 self.view = extend(self.view, stream, [event])
                 self.trace(f"    {type(event).__name__}: {event.summary()}")
+                self.oracle.outside += self.collected.get(event.number, 0) if isinstance(event, OrderEdited) else 0
                 if type(event).__name__ == "CaptureStarted":
                     self.known_alerts = set(self.view.payment.fraud_alerts)
         payment = self.view.payment
@@ -380,12 +427,12 @@ class Scenario:
         known = self.view.order.placed is None
         self.oracle.losses.append(Loss(subject["id"], subject["amount"], self.store.now(), set(events), known))
 
-    def _checkout(self, options):
+    def _checkout(self, options, amount=None, error=600):
         """Create an unconfirmed payment or a stored card, and return its token."""
         post, fields = self.account.post, {"customer": self.customer}
         if "stored" in options:
             return f"{self.customer}/{post('payment_methods/pm_card_visa/attach', fields)['id']}"
-        amount = self.oracle.total + 600 * (("too_much" in options) - ("too_little" in options))
+        amount = (amount or self.oracle.total) + error * (("too_much" in options) - ("too_little" in options))
         intent = {"capture_method": "automatic" if "automatic" in options else "manual"}
         intent |= {"setup_future_usage": "off_session"} if "saved" in options else {}
         if "subscription" in options:

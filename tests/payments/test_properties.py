@@ -4,7 +4,15 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands import payments as commands
-from orderwright.domain.process import capture_amounts, fraud_alerts, order_problems, payment_sync, scheduling, steps
+from orderwright.domain.process import (
+    capture_amounts,
+    edits,
+    fraud_alerts,
+    order_problems,
+    payment_sync,
+    scheduling,
+    steps,
+)
 from orderwright.domain.process.steps import payment_sync as sync
 from orderwright.domain.process.steps.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
@@ -60,12 +68,17 @@ BUGS = {
     "a resolved dispute counts twice": (145, "overstated", payment_state, "_resolving_refund", returns("")),
     "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
+EDIT_BUGS = {
+    "an edit needs no payment": (23, "release", edits, "_spare", returns(9999)),
+    "a sync compares a payment that is being charged": (11, "fraud", payment_sync, "_is_being_charged", returns(False)),
+    "the payment of an edit is charged again": (11, "overcharge", capture_amounts, "has_credit", returns(False)),
+}
 
 
 @pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 9))])
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
-    for history in map(generate, range(first, first + BATCH_SIZE)):
+    for history in (generate(seed, edits=seed % 3 == 0) for seed in range(first, first + BATCH_SIZE)):
         if message := violation(history):
             pytest.fail(f"{message}\nTrace it with: python -m tests.payments '{shrink(history)}'")
 
@@ -110,11 +123,29 @@ def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
     assert not order_problems.order_items(scenario.view)
 
 
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize(
+    ("history", "kept"),
+    [
+        ("manual split: submit; ship; edit upgrade stored", 5799),
+        ("automatic: lag submit; edit add manual session; edit remove_last", 4999),
+        ("manual gift_card: submit; ship 1; edit add paid_by", 3799),
+        ("only_gift_card: submit; edit downgrade; edit add; edit add automatic", 0),
+        ("stored steps: submit; edit add automatic; edit remove", 5100),
+    ],
+)
+def test_an_edited_order_pays_for_exactly_the_goods_kept(history, kept):
+    scenario = run(history)
+    assert {edit.status for edit in scenario.view.order.edits} == {"applied"}
+    assert (
+        sum(charge["amount_captured"] - charge["amount_refunded"] for charge in scenario.account.all("charge")) == kept
+    )
+
+
+@pytest.mark.parametrize("name", BUGS | EDIT_BUGS)
 @pytest.mark.slow
 def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
-    seed, expected, module, attribute, mutate = BUGS[name]
-    histories = map(generate, range(seed, seed + 1000))
+    seed, expected, module, attribute, mutate = (BUGS | EDIT_BUGS)[name]
+    histories = (generate(number, edits=name in EDIT_BUGS) for number in range(seed, seed + 1000))
     with monkeypatch.context() as patch:
         patch.setattr(module, attribute, mutate(getattr(module, attribute)))
         caught = next((history for history in histories if violation(history).startswith(expected)), "")
@@ -139,3 +170,16 @@ def test_a_refund_at_stripe_that_replaced_a_failed_refund_does_not_reduce_a_late
     scenario = run(f"automatic split: submit; ship; {replaced}; cancel")
     paid = [refund["amount"] for refund in scenario.account.all("refund") if refund["status"] != "failed"]
     assert sorted(paid) == [amount, 3000]
+
+
+@pytest.mark.parametrize(
+    ("kind", "expected", "module", "attribute", "mutate"),
+    [
+        ("automatic", "release", capture_amounts, "unapplied_surcharges", returns(0)),
+        ("manual", "authorization", edits, "checkout_tokens", returns(())),
+    ],
+)
+def test_the_properties_catch_a_seeded_bug_in_a_refused_edit(kind, expected, module, attribute, mutate, monkeypatch):
+    run(history := f"manual: submit; edit add {kind} too_little")
+    monkeypatch.setattr(module, attribute, mutate(getattr(module, attribute)))
+    assert violation(history).startswith(expected)

@@ -24,6 +24,7 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.payment.surcharge import edit_of_key
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY, is_payment
 from orderwright.domain.streams import parcel_of_key
@@ -36,7 +37,7 @@ PRUNE_EVERY_ROUNDS = 720
 MAX_ATTEMPTS = 80
 MAX_BACKOFF_S = 3_600
 
-PAYMENT_STEPS = tuple(filter(is_payment, Step))
+PAYMENT_STEPS = (*filter(is_payment, Step), Step.SURCHARGE)
 
 
 class WebhookInbox(Protocol):
@@ -156,7 +157,9 @@ class InboxProcessor:
     def _process(self, webhook: WebhookEvent) -> str:
         """Process a webhook and return the affected order's ID, or "" if there is none."""
         if webhook.service == SERVICES:
-            self._expedite(webhook.order_id, tuple(DEPENDENCY), parcel_of_key(webhook.about))
+            self._expedite(
+                webhook.order_id, tuple(DEPENDENCY), edit_of_key(webhook.about) or parcel_of_key(webhook.about)
+            )
             if self._handler.policy.sync_payments and webhook.about.split(":")[1] in {"auth", "capture", "refund"}:
                 self._sync(webhook, webhook.order_id)
             return webhook.order_id

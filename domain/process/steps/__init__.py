@@ -14,7 +14,7 @@ from orderwright.domain.payment import RecordUnknown
 from orderwright.domain.process.jobs import Job, JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.steps import recovery
+from orderwright.domain.process.steps import edits, recovery
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -66,6 +66,8 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
     handler = DEFINITIONS[job.key.step].conclude
     if handler is None:
         raise unexpected_response(job.key, response)
+    if isinstance(response, outside.Pending) and job.key.step is Step.SURCHARGE:
+        response = edits.stop_waiting(view, job.key, response, context)
     # The sync step polls a pending refund. Polling it here would block the order's other payment operations.
     if isinstance(response, outside.Pending) and not (job.key.step is Step.REFUND and context.policy.sync_payments):
         return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))

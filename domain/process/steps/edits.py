@@ -6,7 +6,7 @@ from orderwright.domain.errors import Incident
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import editing
 from orderwright.domain.order.events import EditRefused
-from orderwright.domain.payment.surcharge import Surcharge, capture_id, key_of
+from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, key_of
 from orderwright.domain.process import edits
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
@@ -17,25 +17,44 @@ from orderwright.domain.process.steps.context import (
     StepResult,
     after,
     external_call,
+    on_payment,
     require_placed,
     unexpected_response,
 )
+from orderwright.domain.process.steps.payment_sync import request_sync
 from orderwright.domain.streams import order_stream, payment_stream
 from orderwright.domain.values import Money
 
-ALREADY_USED = "payment_already_used"
+NOT_PAID_IN_TIME = "not_paid_in_time"
 
 
 def finish_edit(view: OrderView, context: Context) -> Changes:
     """Apply the pending edit to the order, its parcels and the stock, or refuse all of it."""
     edit, action, stream = view.order.editing, edits.next_action(view), order_stream(view.order_id)
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
+    surcharge = view.payment.surcharges.get(edit.number)
+    is_unread = surcharge is None and edit.token.startswith(context.policy.paid_before)
+    sync = request_sync(view, "an edit did not use its payment", context) if is_unread else ()
     if action != "apply":
-        surcharge = view.payment.surcharges.get(edit.number)
         code = surcharge.code if surcharge and action == "payment_failed" else ""
-        return ((stream, (EditRefused(number=edit.number, reason=action, code=code, at=context.now),)),)
+        refused = EditRefused(number=edit.number, reason=action, code=code, at=context.now)
+        return ((stream, (refused,)), *_refund(view, surcharge, context), *sync)
     changes: Changes = ((stream, (editing.apply(view.order, edit, view.handed_over(), context.now),)),)
-    return changes + end_plans(view, changes, context)
+    return changes + end_plans(view, changes, context) + sync
+
+
+def _refund(view: OrderView, surcharge: Surcharge | None, context: Context) -> Changes:
+    """Return the money of a refused edit. During a dispute, that waits until nothing is left to ship."""
+    payment = view.payment
+    if surcharge is None or surcharge.status != "captured" or payment.has_open_dispute():
+        return ()
+    currency = surcharge.amount.currency
+    kept = surcharge.amount.amount - payment.refunded_externally_on(surcharge.reference)
+    amount = Money(amount=min(kept, payment.most_refundable(currency)), currency=currency)
+    refund = payments.PromiseRefund(
+        amount=amount, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
+    )
+    return on_payment(view, refund) if amount.amount > 0 else ()
 
 
 def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -66,7 +85,8 @@ def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: C
         amount = Money(amount=edits.amount_due(view, edit), currency=require_placed(view).total.currency)
         key = key_of(order_id, number, "authorize")
         return payments.AuthorizationStarted(key=key, ordinal=1, amount=amount, token=edit.token, at=now)
-    if surcharge.status == "authorized" and not view.order.cancelling and edits.next_action(view) == "charge":
+    is_pending = view.order.edits[number - 1].status == "pending"
+    if surcharge.status == "authorized" and is_pending and edits.next_action(view) == "charge":
         return payments.CaptureStarted(
             key=key_of(order_id, number, "capture"),
             ordinal=1,
@@ -76,6 +96,20 @@ def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: C
             at=now,
         )
     return payments.VoidStarted(key=key_of(order_id, number, "void"), ordinal=1, at=now)
+
+
+def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context: Context) -> outside.Answer:
+    """Treat an unfinished checkout as declined once the goods have waited too long or the edit is no longer possible.
+
+    That is safe because a payment sync records or voids the payment if the customer completes it later.
+    """
+    edit, surcharge, policy = view.order.editing, view.payment.surcharges.get(key.part), context.policy
+    if not (edit and surcharge and surcharge.open == "authorize" and surcharge.open_since):
+        return pending
+    is_over = context.now - surcharge.open_since >= policy.payment_answer or edits.next_action(view) == "too_late"
+    if is_over and policy.sync_payments and edit.token.startswith(policy.paid_before):
+        return outside.PaymentDeclined(code=NOT_PAID_IN_TIME, hard=False)
+    return pending
 
 
 def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -100,7 +134,25 @@ def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, c
             event = payments.VoidFailed(key=call, code=code, at=now)
         case _:
             raise unexpected_response(key, response)
-    return StepResult(changes=_record(view, event))
+    changes = _record(view, event, *_captured_at_checkout(view.order_id, key.part, event))
+    return StepResult(changes=changes + _sync_once_settled(view, changes, context))
+
+
+def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEvent) -> list[payments.PaymentEvent]:
+    """Return the capture of a payment that the checkout has taken. As for a parcel, it needs no call."""
+    if not (isinstance(event, payments.Authorized) and event.taken):
+        return []
+    key, capture, amount = key_of(order_id, number, "capture"), capture_id(order_id, number), event.amount
+    return [
+        payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=event.at),
+        payments.Captured(key=key, fulfillment_id=capture, reference=event.taken, amount=amount, at=event.at),
+    ]
+
+
+def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:
+    """Request a sync, which has skipped the payment so far. It finds reviews, refunds and disputes before goods move."""
+    view = after(view, changes)
+    return () if view.payment.unsettled_surcharges() else request_sync(view, "the payment of an edit ended", context)
 
 
 def _authorized(
@@ -148,8 +200,9 @@ def record_not_done(view: OrderView, key: JobKey, _reference: str, context: Cont
     surcharge = view.payment.surcharges[key.part]
     if surcharge.open is None:
         return ()
-    return _record(view, payments.OperationNotDone(key=surcharge.open_key, operation=surcharge.open, at=context.now))
+    changes = _record(view, payments.OperationNotDone(key=surcharge.open_key, operation=surcharge.open, at=context.now))
+    return changes + _sync_once_settled(view, changes, context)
 
 
-def _record(view: OrderView, event: payments.PaymentEvent) -> Changes:
-    return ((payment_stream(view.order_id), (event,)),)
+def _record(view: OrderView, *events: payments.PaymentEvent) -> Changes:
+    return ((payment_stream(view.order_id), events),)

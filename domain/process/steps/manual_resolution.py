@@ -31,7 +31,7 @@ def resolve_manually(
     `reference` is the service's ID for the operation. `taken` means that an authorization was also captured
     immediately.
     """
-    if taken and key.step is not Step.AUTHORIZE:
+    if taken and not is_authorization(view, key):
         raise CommandRefused(
             "omit the `captured` option: it applies only when the failed step is a payment authorization",
             field="taken",
@@ -54,6 +54,12 @@ def resolve_manually(
         build_response = captured if taken else step.manual.build_response
         return step.conclude(view, key, build_response(view, key, reference.strip(), context), context)
     return StepResult(changes=step.manual.record_not_done(view, key, reference.strip(), context))
+
+
+def is_authorization(view: OrderView, key: JobKey) -> bool:
+    """Return whether the job authorizes the order's payment or that of an edit."""
+    surcharge = view.payment.surcharges.get(key.part) if key.step is Step.SURCHARGE else None
+    return surcharge.open == "authorize" if surcharge else key.step is Step.AUTHORIZE
 
 
 def is_rejected_refund(view: OrderView, key: JobKey) -> bool:

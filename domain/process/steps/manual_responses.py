@@ -9,7 +9,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import Changes, Context, on_fulfillment, on_payment, require_placed
 from orderwright.domain.values import Money
@@ -24,8 +24,9 @@ def authorized(view: OrderView, _key: JobKey, reference: str, context: Context) 
     return outside.PaymentAuthorized(reference=reference, amount=_amount(view), expires_at=expires_at)
 
 
-def captured(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
-    return outside.PaymentCaptured(reference=reference, amount=_amount(view))
+def captured(view: OrderView, key: JobKey, reference: str, _context: Context) -> outside.Answer:
+    amount = view.payment.surcharges[key.part].amount if key.step is Step.SURCHARGE else _amount(view)
+    return outside.PaymentCaptured(reference=reference, amount=amount)
 
 
 def voided(_view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:

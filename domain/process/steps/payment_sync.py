@@ -5,11 +5,15 @@ while the request is in progress, the provider's response may be outdated. The w
 fetches the status again.
 """
 
+from collections.abc import Mapping
 from datetime import timedelta
 
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
+from orderwright.domain.order.events import EditRefused
+from orderwright.domain.payment.surcharge import ALREADY_USED
+from orderwright.domain.process import edits
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_sync import compare
@@ -19,10 +23,12 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
     on_payment,
     require_placed,
     unexpected_response,
 )
+from orderwright.domain.streams import order_stream
 
 MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
 """If an authorization is older than this when a parcel is dispatched, the worker first rechecks the payment."""
@@ -46,7 +52,20 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
             f"the payment provider has no payment {current} for this order: check the account and its mode "
             "(test or live)"
         )
-    return StepResult(changes=compare(view, response.states, context.now))
+    changes: Changes = compare(view, response.states, context.now)
+    return StepResult(changes=changes + _refuse_used_payment(after(view, changes), response.states, context))
+
+
+def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentState], context: Context) -> Changes:
+    """Refuse an edit whose token names a payment of the order, as a Checkout Session and its PaymentIntent both do."""
+    edit = view.order.editing
+    if edit is None or edit.number in view.payment.surcharges or edit.token not in states:
+        return ()
+    own = [states[token].reference for token in view.order.payment_tokens() if token in states]
+    if states[edit.token].reference not in {*own, *view.payment.references()} or edits.next_action(view) != "charge":
+        return ()
+    refused = EditRefused(number=edit.number, reason="payment_failed", code=ALREADY_USED, at=context.now)
+    return ((order_stream(view.order_id), (refused,)),)
 
 
 def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
@@ -70,7 +89,7 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
     return StepResult(changes=request_sync(view, reason, context))
 
 
-def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
+def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: C901, PLR0911, PLR0912 - one case per step
     order, payment = view.order, view.payment
     match key.step:
         case Step.HAND_OVER | Step.PICK:
@@ -88,7 +107,9 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
         case Step.VOID:
             return bool(order.cancelled) and payment.remainder() > 0
         case Step.CLOSE:
-            return bool(order.cancelled or order.former_tokens or payment.decline_codes)
+            return bool(order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
+        case Step.SURCHARGE:
+            return key.ordinal == 1  # the amount depends on the money held
         case _:
             return False
 
@@ -101,6 +122,9 @@ def _has_waited(view: OrderView, context: Context) -> bool:
 
 
 def _references(view: OrderView, context: Context) -> tuple[str, ...]:
-    """Return every payment that the order has used, and the checkout payments that it was given."""
+    """Return every payment that the order has used, and the checkout payments that it or its edits were given."""
     tokens = [token for token in view.order.payment_tokens() if token.startswith(context.policy.paid_before)]
-    return tuple(dict.fromkeys([*view.payment.references(), *tokens]))
+    failed = [item.reference for item in view.payment.surcharges.values() if item.status == "failed" and item.reference]
+    return tuple(
+        dict.fromkeys([*view.payment.references(), *tokens, *failed, *edits.checkout_tokens(view, context.policy)])
+    )

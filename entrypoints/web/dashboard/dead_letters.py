@@ -12,7 +12,7 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.display_text import STEPS
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, required_reason
@@ -87,9 +87,13 @@ def show(context: RequestContext, dead_letter_id: int) -> Page:
         "is_unknown": is_unknown,
         "is_refund": detail.resolution == "refused_refund",
         "advice": detail.advice.splitlines()[:1] if is_unknown else [],
-        "may_be_captured": is_unknown and record.run is not None and record.run.step is Step.AUTHORIZE,
+        "may_be_captured": is_unknown and record.run is not None and _is_authorization(record.run),
     }
     return Page("dead_letter.html", data)
+
+
+def _is_authorization(job: JobKey) -> bool:
+    return job.step is Step.AUTHORIZE or (job.step, job.ordinal) == (Step.SURCHARGE, 1)
 
 
 def decision_form(name: str, context: RequestContext, dead_letter_id: int) -> Page:

@@ -13,6 +13,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Incident, Poison
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall
+from orderwright.domain.payment.surcharge import capture_id, key_of
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import metadata as tags
@@ -69,7 +70,7 @@ def calls_of(client: Client, request: FindLostCalls, now: datetime) -> Iterator[
 def _intents_of_tokens(client: Client, request: FindLostCalls) -> Iterator[tuple[str, Intent]]:
     """Yield the checkout payments that the tokens name, and the order's charges on the saved cards behind them."""
     customers, seen = set(), set()
-    for text in request.tokens if request.due.amount else ():
+    for text in filter(None, [*(request.tokens if request.due.amount else ()), request.edit_token]):
         try:
             token = parse_token(text)
         except Poison:  # the token is for a gateway that the shop used earlier
@@ -102,7 +103,7 @@ def _is_tagged_for(client: Client, metadata: dict[str, str], order_id: str) -> b
 
 def _authorization(intent: Intent, key: str, request: FindLostCalls, now: datetime) -> outside.PaymentAnswer:
     """Return the response that the authorization got, whatever has happened to the payment since."""
-    is_checkout = any(not token.startswith("cus_") for token in request.tokens) and key.endswith(":auth:1")
+    is_checkout = any(not token.startswith("cus_") for token in request.tokens) and key == f"{request.order_id}:auth:1"
     amount = from_stripe(intent.amount, intent.currency)
     if is_checkout and amount.currency == request.due.currency and amount.amount > request.due.amount:
         amount = request.due  # the checkout may authorize more than the order needs
@@ -143,6 +144,11 @@ def _original(tag: str, order_id: str) -> str:
     numbers, attempts = range(_MAX_NUMBER + 1), range(1, _MAX_ATTEMPT + 1)
     candidates = chain(
         (f"{order_id}:auth:{number}" for number in numbers),
+        (key_of(order_id, edit, operation) for edit in numbers for operation in ("authorize", "capture")),
+        (
+            f"{capture_id(order_id, e)}:refund:{n}:{attempt}"
+            for attempt, e, n in product(attempts, range(1, 11), numbers)
+        ),
         (f"{fulfillment_id(order_id, parcel)}:capture:{attempt}" for parcel, attempt in product(numbers, attempts)),
         (
             f"{fulfillment_id(order_id, p)}:refund:{n}:{attempt}"

@@ -21,6 +21,7 @@ from orderwright.domain.outside import (
     Pending,
     Refused,
 )
+from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe import radar
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
@@ -58,14 +59,12 @@ class CheckoutPayments:
             return intent
         if not self._client.installation.claim(intent.id, intent.metadata, request.order_id):
             return PaymentDeclined(code=ANOTHER_ORDER, hard=False)
-        saved_method = saved_method_of(intent)
+        # For an edit, the customer has approved only this payment, so its saved card is never charged instead.
+        saved_method = None if edit_of(request) else saved_method_of(intent)
         used = intent.metadata.get(tags.KEY, to_stripe_key(request.key)) != to_stripe_key(request.key)
         if used or (saved_method and _expired_uncaptured(intent, self._now())):
-            return (
-                reauthorize(request, saved_method)
-                if saved_method
-                else PaymentDeclined(code="no_stored_payment_method", hard=False)
-            )
+            code = ALREADY_USED if edit_of(request) else "no_stored_payment_method"
+            return reauthorize(request, saved_method) if saved_method else PaymentDeclined(code=code, hard=False)
         response = to_authorization(intent, request, self._now())
         if isinstance(response, PaymentDeclined) and intent.status in AWAITING_CUSTOMER:
             # A failed attempt is never final: the customer can try again on the same PaymentIntent.

@@ -124,7 +124,10 @@ LIMIT %(limit)s
 -- Searches the newest orders of each final stage using the stage index, or all of them if `newest` is NULL.
 -- name: open_authorizations
 SELECT s.order_id, a.until,
-    EXISTS (SELECT FROM events e WHERE e.stream = 'payment-' || s.order_id AND e.type = 'VoidFailed')
+    EXISTS (
+        SELECT FROM events e
+        WHERE e.stream = 'payment-' || s.order_id AND e.type = 'VoidFailed'
+          AND strpos(e.data ->> 'key', ':surcharge-') = 0)
 FROM (VALUES ('closed'), ('cancelled')) AS ended(stage)
 CROSS JOIN LATERAL (
     SELECT s.order_id, s.placed_position, s.authorized, s.captured, s.voided
@@ -136,6 +139,7 @@ CROSS JOIN LATERAL (
     SELECT (e.data ->> 'expires_at')::timestamptz AS until
     FROM events e
     WHERE e.stream = 'payment-' || s.order_id AND e.type = 'Authorized'
+      AND strpos(e.data ->> 'key', ':surcharge-') = 0 -- the summary counts the payment of an edit once it is captured
     ORDER BY e.version DESC
     LIMIT 1) AS a
 WHERE s.authorized > s.captured + s.voided AND a.until > clock_timestamp()

@@ -21,9 +21,14 @@ from orderwright.domain.process.steps.context import (
     require_placed,
     unexpected_response,
 )
-from orderwright.domain.process.steps.recovery import money
+from orderwright.domain.process.steps.recovery import money, surcharges
 from orderwright.domain.process.steps.recovery.draft import Call, Draft
-from orderwright.domain.process.steps.recovery.goods import plan_for_a_report, record_charged_surplus, record_goods
+from orderwright.domain.process.steps.recovery.goods import (
+    leave_unrecorded,
+    plan_for_a_report,
+    record_charged_surplus,
+    record_goods,
+)
 from orderwright.domain.process.steps.recovery.request import unrecorded
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
@@ -71,7 +76,8 @@ def record_lost_calls(
     captures = [call.key for call in response.calls if isinstance(call.answer, outside.PaymentCaptured)]
     keys = unrecorded(view, [call.key for call in response.calls], captures)
     calls = [Call.of(view.order_id, call) for call in response.calls if call.key in keys]
-    lost = [call for call in calls if call.key not in awaited(view)]
+    pending = {*awaited(view), *(item.open_key for item in view.payment.surcharges.values() if item.open)}
+    lost = [call for call in calls if call.key not in pending]
     confirmed = context.restore is not None and context.restore.confirmed
     draft = Draft(view, context, calls if lost or confirmed else [])  # otherwise a pending call's own job finishes it
     found = [call.describe() for call in draft.calls]
@@ -97,6 +103,7 @@ def record_lost_calls(
 
 def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
     """Record the calls. Also return the refunds that the backup does not explain."""
+    was_edited = surcharges.record_lost_edits(draft)
     if money.belongs_to_another_order(draft):
         money.reserve_all_keys(draft)
         draft.doubts.append(
@@ -105,7 +112,11 @@ def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call
         )
         return draft, []
     money.record_first_authorization(draft)
-    draft = record_goods(record_charged_surplus(draft), response)
+    surcharges.record_surcharges(draft)
+    if was_edited or draft.view.order.editing:
+        leave_unrecorded(draft, response)
+    else:
+        draft = record_goods(record_charged_surplus(draft), response)
     money.record_payments(draft)
     refunds = money.record_refunds(draft, response.restored_at)
     money.record_states(draft, response.states)

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from orderwright.domain import outside
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
+from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView, extend
 from orderwright.domain.process.steps.context import Changes, Context, StreamEvent
@@ -23,6 +24,7 @@ _STEPS = {
     "scan": Step.HAND_OVER,
     "return": Step.RETURN_LABEL,
 }
+_SURCHARGE_CALLS = ("auth", "capture", "void")
 
 
 class Call(NamedTuple):
@@ -36,6 +38,8 @@ class Call(NamedTuple):
     def of(cls, order_id: str, lost: outside.LostCall) -> "Call":
         """Parse the call's idempotency key."""
         subject, kind, ordinal, *_ = lost.key.split(":")
+        if edit := edit_of(lost):
+            return cls(JobKey(order_id, Step.SURCHARGE, edit, _SURCHARGE_CALLS.index(ordinal) + 1), subject, lost)
         return cls(JobKey(order_id, _STEPS[kind], parcel_of_key(lost.key), int(ordinal)), subject, lost)
 
     @property
@@ -50,6 +54,8 @@ class Call(NamedTuple):
         """Return what the provider did, for an operator."""
         parcel = f"parcel {self.job.part}"
         match self.answer:
+            case outside.PaymentCaptured(amount=amount, reference=reference) if self.job.step is Step.SURCHARGE:
+                return f"{format_money(amount)} captured for edit {self.job.part} ({reference})"
             case outside.PaymentAuthorized(amount=amount, reference=reference):
                 return f"{format_money(amount)} authorized ({reference})"
             case outside.PaymentCaptured(amount=amount, reference=reference):

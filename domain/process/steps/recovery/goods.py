@@ -53,10 +53,24 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     if not (doubt := doubt or next(_unconfirmed_contents(draft, trial, response), "")):
         return trial
     draft.context.stock.roll_back(savepoint)
-    scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
     draft.doubts.append(doubt)
-    draft.unrecorded, draft.shipped = [call.key for call in calls], sorted({*paid, *scanned, *response.shipped})
+    _note_unrecorded(draft, response)
     return draft
+
+
+def leave_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
+    """Record no parcel calls, because an edit may have changed the contents before them."""
+    _note_unrecorded(draft, response)
+    has_new_label = any(draft.of_step(step) for step in (Step.LABEL, Step.PICK))
+    if draft.view.order.editing and (draft.shipped or has_new_label):
+        draft.doubts.append("the backup does not show whether the pending edit was applied before the parcels moved on")
+
+
+def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
+    calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
+    scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
+    paid = {call.job.part for call, _ in _captures(draft)}
+    draft.unrecorded, draft.shipped = [call.key for call in calls], sorted({*paid, *scanned, *response.shipped})
 
 
 def record_charged_surplus(draft: Draft) -> Draft:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from orderwright.domain import outside
 from orderwright.domain.fulfillment import LabelRefundStarted, StandDownStarted
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.events import RecoveryRequested
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.lost_shipments import exceeds_lost_capture, has_left
@@ -90,6 +91,8 @@ def look_up_first(view: OrderView, result: StepResult) -> StepResult:
     The check leaves such calls unrecorded if they do not fit the order, and those of lost returns.
     """
     recovery = view.process.recovery
+    if recovery.restored_at and edit_of(result.request):  # the check does not find an edit after several unpaid ones
+        return replace(result, inquire=True)
     if recovery.restored_at is None or not isinstance(result.request, outside.ParcelRequest | outside.PickRequest):
         return result
     if result.request.key in recovery.unrecorded:  # the call was made, even if the lookup has expired since

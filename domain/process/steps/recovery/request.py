@@ -14,7 +14,7 @@ from orderwright.domain.process.steps.context import Context, StepResult, requir
 from orderwright.domain.streams import fulfillment_id, subject_of_key
 
 _KEY = re.compile(
-    r"(?P<series>[^:+]+(?::auth|:void|:return:\d+:label|(?:\+e\d+)?\+\d+:"
+    r"(?P<series>[^:+]+(?::auth|:void|:surcharge-\d{1,3}:(?:auth|capture|void)|:return:\d+:label|(?:\+[es]\d+)?\+\d+:"
     r"(?:capture|refund:\d+|label|label-refund|pick|stand-down|scan))):(?P<ordinal>\d{1,9})",
     re.ASCII,
 )
@@ -34,15 +34,16 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
     captures = {**payment.captured, **payment.external_captures}
     unsent = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
     prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []
+    of_edits, edit = {item.reference for item in payment.surcharges.values()}, view.order.editing
     return outside.FindLostCalls(
         key=f"{view.order_id}:recover",
         order_id=view.order_id,
         person=placed.person,
         restored_at=restore.at,
         next_ordinals=dict(_next_ordinals(view)),
-        due=value_ordered(view),
+        due=value_ordered(view, original=True),
         tokens=view.order.payment_tokens(),
-        payments=payment.references(),
+        payments=tuple(sorted(payment.references(), key=lambda reference: reference not in of_edits)),
         uncaptured=() if payment.taken else tuple(parcel for parcel in ids if not payment.is_paid(parcel)),
         captured=tuple(dict.fromkeys([*(key for key, amount in captures.items() if amount.amount), *prepaid])),
         refund_ordinals=(*unsent, payment.refund_runs + 1),
@@ -60,6 +61,8 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
         next_return=len(view.returns.by_number) + 1 if view.handed_over() else 0,
         sender=next(sender for sender in ("carrier", "person", policy.sender) if sender in policy.senders()),
         staff_buy_labels=any(item.sender == "person" and item.buys_label for item in policy.warehouse_setups.values()),
+        next_edit=edit.number if edit else len(view.order.edits) + 1 if view.has_unshipped_goods() else 0,
+        edit_token=edit.token if edit else "",
         read_payments=policy.sync_payments,
         lost_period=None if restore.confirmed else (restore.since, restore.at),
         listed=restore.listed.get(view.order_id, ()),
@@ -86,6 +89,7 @@ def _next_ordinals(view: OrderView) -> Iterator[tuple[str, int]]:
     used = {f"{order_id}:auth": payment.authorizations, f"{order_id}:void": payment.voids}
     used |= {f"{parcel}:capture": count for parcel, count in payment.captures.items()}
     used |= {f"{parcel}:refund:{share.ordinal}": share.tries for _, parcel, share in payment.shares()}
+    used |= {key.rpartition(":")[0]: 1 for item in payment.surcharges.values() for key in item.ended}
     pending = {payment.open.key} if payment.open else set()
     for number, parcel in view.fulfillments.items():
         counts = {
