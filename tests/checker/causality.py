@@ -18,10 +18,12 @@ def causes_come_first(evidence: Evidence) -> Findings:
     recovered = recovered_positions(evidence)
     for order_id, events in evidence.orders.items():
         model, positions = OrderModel(order_id), Positions()
+        lost = {e.data["number"] for e in events if e.type == "EditRefused" and e.data["reason"] == "lost"}
         for event in events:
             is_early = event.position in recovered and _awaits_assessment(event, events)
             rule = _requires_active_order if is_early else _RULES.get(event.type)
             rule = _requires_pending_edit if event.surcharge else rule
+            rule = None if event.surcharge in lost else rule  # the restored database does not know what was approved
             for problem in rule(event, model, positions) if rule else ():
                 yield order_id, f"{event.type} at {event.position} {problem}"
             model.apply(event)
