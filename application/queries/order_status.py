@@ -184,8 +184,16 @@ def _waiting(order: OrderState, jobs: Sequence[JobRow], now: datetime) -> Blocki
             "waits", f"Scheduled to {_step(job)}.{_attempts_suffix(job)} Not before", _last_error(job), job.due_at
         )
     if order.outcome is not None:
-        return BlockingReason("ended", f"Finished ({spaced(order.outcome)}): no further steps.")
+        return _closed(order.outcome, order.parcel_details)
     return BlockingReason("stuck", "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit.")
+
+
+def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:
+    """Describe a closed order. It has goods in transit if an operator accepted cancelled goods after it closed."""
+    if any(parcel["state"] == "handed_over" for parcel in parcels):
+        message = f"The goods are in transit. A worker corrects the outcome ({spaced(outcome)}) on delivery."
+        return BlockingReason("waits", message)
+    return BlockingReason("ended", f"Finished ({spaced(outcome)}): no further steps.")
 
 
 def _step(job: JobRow) -> str:

@@ -11,7 +11,7 @@ from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
 from orderwright.domain.process.returns import eligibility, restocking
-from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_returns
+from orderwright.domain.process.steps.context import Changes, on_box, on_returns
 from orderwright.domain.returns import ParcelProblem
 from orderwright.domain.values import by_line
 
@@ -82,9 +82,11 @@ class ResolveParcel(SettlingCommand):
         )
         changes = on_returns(view, returns.Open(opened=claim, available=available))
         whole_parcel = by_line(claim.units) == eligibility.unclaimed_units(view, number)
+        if self.lines and any(eligibility.unclaimed_units(view, n) for n in view.same_box(number) if n != number):
+            whole_parcel = False  # the claim names only a part of the box
         if whole_parcel and problem is not ParcelProblem.DAMAGED:  # ends the tracking
             fate: fulfillments.Fate = "lost" if problem is ParcelProblem.LOST else "returned"
-            changes = on_fulfillment(view, number, fulfillments.RecordUndelivered(fate=fate, at=context.now)) + changes
+            changes = on_box(view, number, fulfillments.RecordUndelivered(fate=fate, at=context.now)) + changes
         changes = self._then_settle(view, changes, context)
         if not self.restock:
             return changes

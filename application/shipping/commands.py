@@ -294,7 +294,10 @@ class RecordDelivery(OrderCommand):
             raise CommandRefused(
                 f"there is no parcel {self.parcel} in this order; check the parcel number", field="parcel"
             )
-        parcel = view.fulfillments[self.parcel]
+        return tuple(change for part in view.same_box(self.parcel) for change in self._record(view, part, context))
+
+    def _record(self, view: OrderView, number: int, context: CommandContext) -> Changes:
+        parcel = view.fulfillments[number]
         recorded = "delivered" if parcel.delivered else parcel.undelivered
         commands: list[fulfillments.FulfillmentCommand] = []
         if recorded and recorded != self.outcome.value:
@@ -302,9 +305,9 @@ class RecordDelivery(OrderCommand):
             withdrawn = fulfillments.DeliveryWithdrawn(unbilled=parcel.sent_anyway, by=context.actor, at=context.now)
             commands.append(fulfillments.Record(event=withdrawn))
         if self.outcome is DeliveryOutcome.DELIVERED:
-            return on_fulfillment(view, self.parcel, *commands, fulfillments.RecordDelivered(at=context.now))
+            return on_fulfillment(view, number, *commands, fulfillments.RecordDelivered(at=context.now))
         fate: fulfillments.Fate = "lost" if self.outcome is DeliveryOutcome.LOST else "returned"
-        return on_fulfillment(view, self.parcel, *commands, fulfillments.RecordUndelivered(fate=fate, at=context.now))
+        return on_fulfillment(view, number, *commands, fulfillments.RecordUndelivered(fate=fate, at=context.now))
 
     def _require_correction(self, view: OrderView, recorded: str) -> None:
         departures.require_parcel(view, self.parcel)  # digital goods have no other outcome
@@ -317,7 +320,8 @@ class RecordDelivery(OrderCommand):
             )
 
     def effect(self, change: Transition) -> Effect:
-        units = by_line(change.before.fulfillments[self.parcel].shipped_units())
+        original = change.before.same_box(self.parcel)[0]
+        units = by_line(change.before.fulfillments[original].shipped_units())
         return Effect(parcel=self.parcel, units=with_skus(change.before, units))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:

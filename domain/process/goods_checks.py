@@ -87,11 +87,14 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR
                 dismiss,
             )
         case "undeducted":
-            first = check.request.units[0]
+            write_offs = "; ".join(
+                f"orderwright stock adjust {warehouse} {shell_quote_id(item.sku)} -{item.quantity} --reason ..."
+                for item in check.request.units
+            )
             return (
                 f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from",
-                "Write the units off, unless a count has already done so. Then dismiss this item.",
-                f"orderwright stock adjust {warehouse} {shell_quote_id(first.sku)} -{first.quantity} --reason ...",
+                f"If the recorded stock still includes these units, write them off ({write_offs}). {_UNDEDUCTED_END}",
+                dismiss,
             )
 
 
@@ -103,6 +106,7 @@ _REMOVAL_ACTION = (
     "Take the units out, and correct the stock if a count missed them. Then dismiss this item. If they have left, "
     "report all units in the parcel (orderwright parcels shipped --line)."
 )
+_UNDEDUCTED_END = "Then dismiss this item. The stock report shows the units as a write-off, not as shipped."
 
 
 def _shortage(number: int, units: str, parcel: Fulfillment) -> str:

@@ -12,6 +12,7 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     after,
+    on_box,
     on_fulfillment,
     on_order,
     release,
@@ -66,7 +67,7 @@ def correct_tracking(
     corrected = fulfillments.TrackingCorrected(
         tracking=tracking or shown.tracking or "", carrier=carrier or shown.carrier, by=by, at=context.now
     )
-    return on_fulfillment(view, number, fulfillments.Record(event=corrected))
+    return on_box(view, number, fulfillments.Record(event=corrected))
 
 
 def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier: str) -> bool:

@@ -365,7 +365,8 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
             credit -= value
             continue
         options = " ".join(f"--line {line}:{quantity}" for line, quantity in sorted(units.items()))
-        action = "Reship it (orderwright parcels reship) or refund it."
+        which = f" {shell_quote_id(view.order_id)} --parcel {number}" if len(view.fulfillments) > 1 else ""
+        action = f"Reship it (orderwright parcels reship{which}) or refund it."
         command = _command(view, "payments refund", f"{options} --reason {parcel.undelivered}")
         if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
             action = f"Return {blocking[-1]} includes its goods. Cancel that return, then reship or refund the parcel."

@@ -102,6 +102,11 @@ class OrderView(Struct, frozen=True, kw_only=True):
         shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
         return frozenset(parcel.created.fulfillment_id for parcel in shipped if parcel.created)
 
+    def same_box(self, number: int) -> list[int]:
+        """Return the parcels whose units left in one box with this parcel's, starting with the original parcel."""
+        sources = {n: parcel.accepted.source if parcel.accepted else n for n, parcel in self.fulfillments.items()}
+        return sorted(n for n, source in sources.items() if source == sources[number])
+
     def undelivered(self) -> frozenset[str]:
         """Return the IDs of the parcels that were lost or returned to the sender."""
         return frozenset(p.created.fulfillment_id for p in self.fulfillments.values() if p.undelivered and p.created)

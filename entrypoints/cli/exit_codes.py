@@ -34,6 +34,8 @@ def error_message(error: BaseException) -> str:
     """Return the user-facing message for an error."""
     if isinstance(error, StoreUnavailable):
         return f"{error.reason}; see `orderwright doctor`"
+    if isinstance(error, CommandRefused) and error.field == "correct":
+        return error.reason.replace("a correction", "a correction (--correct)")
     if isinstance(error, OSError):
         prefix = f"{error.filename}: " if error.filename else ""
         return f"{prefix}{error.strerror or error}"

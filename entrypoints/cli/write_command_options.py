@@ -88,7 +88,7 @@ def describe(result: "CommandResult", duplicate: str = "") -> str:
         case _:
             text = f"{events} ({result.effect})" if str(result.effect) else events
     if result.effect.unbilled:
-        text += "; charge for the goods or take them back (orderwright attention list)"
+        text += "; decide what happens to the unpaid goods (orderwright attention list)"
     if result.effect.owed:
         text += "; the amount owed is not paid automatically (orderwright attention list)"
     if result.awaited:

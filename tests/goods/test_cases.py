@@ -1,5 +1,6 @@
 """Parcels that leave although Orderwright has cancelled or changed them. `o1` has 3 cups and a pot."""
 
+import re
 from contextlib import closing
 
 import pytest
@@ -7,12 +8,15 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.queries.order_status import describe_status
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.values import by_line
+from orderwright.entrypoints.cli.exit_codes import error_message
+from orderwright.entrypoints.cli.write_command_options import describe
 from tests.returns.shop import ReturnsShop
 
 TOTAL = 4499
@@ -185,3 +189,43 @@ def test_a_parcel_that_an_earlier_version_recorded_is_never_deducted(shop):
     with pytest.raises(CommandRefused, match="nothing to collect"):
         shop.do(c.CollectPayment("o1"))
     assert (on_hand(shop), "unbilled-1" in shop.items()) == ([1, 1], True)
+
+
+def test_units_that_a_count_wrote_off_before_they_were_reported_need_only_a_dismissal(shop):
+    shop.submit()
+    shop.do(c.CancelOrder("o1"))
+    write_off(shop, "cup", 3)
+    shop.do(c.ShipParcel("o1", parcel=1))
+    [item] = [item for item in order_items(shop.view("o1")) if item.kind == "stock_check"]
+    assert item.command == f"orderwright attention dismiss o1 {item.key} --reason ..."
+    assert "shows the units as a write-off" in item.action
+
+
+def test_the_status_of_a_cancelled_order_says_that_charged_goods_are_in_transit(sent_anyway):
+    def status():
+        return describe_status(summary(sent_anyway), sent_anyway.store.runs(), {}, now=sent_anyway.store.now()).message
+
+    sent_anyway.do(c.CollectPayment("o1"))
+    assert status() == "The goods are in transit. A worker corrects the outcome (cancelled) on delivery."
+    sent_anyway.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    assert status() == "Finished (delivered): no further steps."
+
+
+@pytest.mark.parametrize(
+    "report", [c.ShipParcel("o1", tracking="T2"), c.RecordDelivery("o1", parcel=1, outcome="lost")]
+)
+def test_the_cli_names_the_option_for_a_correction(shop, report):
+    shop.submit()
+    shop.ship()
+    with pytest.raises(CommandRefused) as refusal:
+        shop.do(report)
+    assert re.match(r"parcel 1 is already .* as a correction \(--correct\)", error_message(refusal.value))
+
+
+def test_the_cli_does_not_advise_charging_for_a_duplicate_shipment(shop):
+    shop.submit()
+    shop.do(c.ShipParcel("o1", lines={1: 3}))
+    shop.do(c.ShipParcel("o1", parcel=2))
+    text = describe(shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1})))
+    assert text.endswith("; decide what happens to the unpaid goods (orderwright attention list)")
+    assert order_items(shop.view("o1"))[0].action.startswith("Take the goods back")

@@ -172,6 +172,11 @@ def on_fulfillment(view: OrderView, number: int, *commands: fulfillments.Fulfill
     return ((fulfillment_stream(view.order_id, number), events),) if events else ()
 
 
+def on_box(view: OrderView, number: int, *commands: fulfillments.FulfillmentCommand) -> Changes:
+    """Apply commands to the parcel and to all others that left in the same box."""
+    return tuple(change for part in view.same_box(number) for change in on_fulfillment(view, part, *commands))
+
+
 def on_returns(view: OrderView, *commands: returns.ReturnCommand) -> Changes:
     events = returns.DECIDER.decide_all(commands, view.returns)
     return ((returns_stream(view.order_id), tuple(events)),) if events else ()

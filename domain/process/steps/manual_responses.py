@@ -11,7 +11,14 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import Changes, Context, on_fulfillment, on_payment, require_placed
+from orderwright.domain.process.steps.context import (
+    Changes,
+    Context,
+    on_box,
+    on_fulfillment,
+    on_payment,
+    require_placed,
+)
 from orderwright.domain.values import Money
 
 MANUAL = "by hand"
@@ -88,4 +95,4 @@ def undelivered(view: OrderView, key: JobKey, fate: str, context: Context) -> Ch
             field="reference",
         )
     command = fulfillments.RecordUndelivered(fate=cast("fulfillments.Fate", fate), at=context.now)
-    return on_fulfillment(view, key.part, command)
+    return on_box(view, key.part, command)

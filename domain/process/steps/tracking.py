@@ -18,6 +18,7 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    on_box,
     on_fulfillment,
     parcel_stock,
     unexpected_response,
@@ -36,12 +37,14 @@ def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if is_label_check(key.ordinal):
         return StepResult(request=outside.TrackParcel(tracking=_checked_label(view, key).tracking))
     parcel = view.fulfillments[key.part]
+    if parcel.accepted and parcel.accepted.source != key.part and view.fulfillments[parcel.accepted.source].under_way():
+        return StepResult(again_after=TRACKING_INTERVALS[-1])  # the original parcel's job records the box's outcome
     if (parcel.followed and parcel.tracking) or parcel.left_at is None:
         return StepResult(request=outside.TrackParcel(tracking=parcel.tracking or ""))
     remaining = parcel.left_at + context.policy.unheard_of - context.now
     if remaining > timedelta(0):
         return StepResult(again_after=remaining)
-    return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=context.now)))
+    return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
 
 
 def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -58,9 +61,9 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
             since = min(response.at, view.fulfillments[key.part].left_at or response.at)
             return StepResult(again_after=response.poll_after or tracking_interval(context.now - since))
         case "delivered":
-            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=at)))
+            return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=at)))
         case fate:
-            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
+            return StepResult(changes=on_box(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
 
 
 def tracking_interval(in_transit: timedelta) -> timedelta:

@@ -131,7 +131,7 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
     if summary:
         message += f" Effect: {summary}."
     if result.effect.unbilled:
-        message += " Charge for the goods or take them back."
+        message += " The needs-attention list shows what you can do about the unpaid goods."
     if result.awaited:
         message += " The cancellation completes when the pending external calls finish."
     return replace(success, message=message + notice, is_warning=not result.applied and not summary)
