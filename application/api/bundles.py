@@ -7,10 +7,11 @@ from msgspec import Meta, Struct, structs
 
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import Bundle, BundleChange, BundleComponent, Page
+from orderwright.application.api.models import Page
 from orderwright.application.api.operation import Id, Operation
 from orderwright.application.api.scopes import Scope
 from orderwright.application.bundles.catalog import BundleCatalog
+from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
 from orderwright.domain.bundles import Recipe
 from orderwright.domain.id_encoding import decode_id
 

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orderwright.application.api.models import BundleChange, BundleComponent
+from orderwright.application.bundles.models import BundleChange, BundleComponent
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.bundles import RecipeChange

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
-from orderwright.application.api.models import BundleComponent
+from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.stock_and_cancellation_csv import parse_id, parse_units
 from orderwright.application.submission import parse_note

@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.write_command_options import DryRun, checked_id
 
 if TYPE_CHECKING:
-    from orderwright.application.api.models import BundleComponent
+    from orderwright.application.bundles.models import BundleComponent
 
 app = group("bundles", "Define the products that are sold under one SKU and shipped as their components.")
 
@@ -103,7 +103,7 @@ def remove(
 
 
 def _components(components: list[str], weights: list[str], names: list[str]) -> "list[BundleComponent]":
-    from orderwright.application.api.models import BundleComponent
+    from orderwright.application.bundles.models import BundleComponent
 
     parts = []
     for text in components:

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 from orderwright.application.api import bundles, events, orders, returns, shipping, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
-from orderwright.application.api.models import Bundle, BundleChange, BundleComponent, Order, Page, Stock
+from orderwright.application.api.models import Order, Page, Stock
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.routes import OPERATIONS
+from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope

@@ -5,7 +5,7 @@ from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
-from orderwright.application.api.models import BundleComponent
+from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.orders import CancelOrder, ReleaseOrder

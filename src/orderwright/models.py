@@ -1,9 +1,6 @@
 """The results that `Client` returns."""
 
 from orderwright.application.api.models import (
-    Bundle,
-    BundleChange,
-    BundleComponent,
     ComponentLine,
     DeadLetter,
     Document,
@@ -16,6 +13,7 @@ from orderwright.application.api.models import (
     Stock,
     StockLevel,
 )
+from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
 from orderwright.application.custom_steps.queries import OrderStep
 from orderwright.application.customer import Customer
 from orderwright.application.returns.queries import ReturnEntry, ReturnLine

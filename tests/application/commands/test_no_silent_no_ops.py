@@ -85,6 +85,7 @@ def then(stage, *commands):
     return prepare
 
 
+OTHER_RUNS = {"name": "export", "parcel": 1, "step_key": "o1:step:erp:3"}
 REFUND = c.RefundOrder("o1", amount=400)
 REQUESTED = then(delivered, *[c.CreateReturn("o1", lines={line: 1}, approve=False) for line in (1, 2)])
 APPROVED = then(delivered, c.CreateReturn("o1", lines={1: 2}), c.CreateReturn("o1", lines={2: 1}))
@@ -153,8 +154,8 @@ ROWS = [
         {"name": "export", "parcel": 1, "data": {"number": 2}, "refused": "no", "step_key": "o1:step:erp:2"},
     ),
     Row(with_steps, c.CompleteStep("o1", name="export", refused="no license"), {"refused": "embargo"}),
-    Row(with_steps, c.SkipStep("o1", name="erp", note="entered manually"), {"name": "export", "parcel": 1}),
-    Row(with_steps, c.RetryStep("o1", name="erp"), {"name": "export", "parcel": 1}),
+    Row(with_steps, c.SkipStep("o1", name="erp", note="entered manually"), OTHER_RUNS),
+    Row(with_steps, c.RetryStep("o1", name="erp"), OTHER_RUNS),
     Row(syncing, SyncPayment("o1")),
     Row(delivered, REFUND, {"amount": 600, "lines": {1: 1}, "shipping": True}),
     Row(
