@@ -28,8 +28,6 @@ def _payment(envelope: Envelope[Any], view: OrderView) -> PaymentChange | None:
     event, money = envelope.event, envelope.event.amount
     if not money.amount:
         return None
-    if isinstance(event, payment.Authorized) and not (event.taken and edit_of(event)):
-        return None  # only a second payment that the checkout has captured gets no `Captured` event
     reference = getattr(event, "reference", None) or getattr(event, "payment", None)
     edit = _edit(event, view)
     return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel, edit)
@@ -45,7 +43,7 @@ EVENT_TYPES = (
         "payment.captured",
         "A worker captured money, or a person did so at the payment provider. "
         "A payment captured at checkout is reported as parcels ship, and the second payment of an edit at once.",
-        (payment.Captured, payment.CapturedExternally, payment.Authorized),
+        (payment.Captured, payment.CapturedExternally),
         _payment,
     ),
     EventType(
