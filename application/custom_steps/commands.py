@@ -13,6 +13,7 @@ from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import signals
+from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.steps.context import Changes
 from orderwright.domain.process.steps.custom_steps import record
 
@@ -152,6 +153,13 @@ class SkipStep(_StepCommand):
             name=self.name, parcel=parcel, outcome="skipped", by=context.actor, note=note, at=context.now
         )
         return record(view, event)
+
+    def notice(self, after: OrderView) -> str:
+        runs = [task.run for task in tasks(after) if task.step.name == self.name and self.parcel in {None, task.parcel}]
+        repeats = any(run.number > 1 and run.status == "planned" for run in runs)
+        return (
+            "only the undo was skipped, so the step runs again; to prevent that, skip it once more" if repeats else ""
+        )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         return self._is_subject_of(earlier.find(CustomStepSignaled)[0], earlier.before)

@@ -53,11 +53,12 @@ class CustomStep:
         name: Identifies the step in stored orders. An incompatible change needs a new name.
         before: The point: `authorize`, `allocate`, `dispatch` (for each parcel, before its label) or `close`.
         run: A function `(order, key)` that returns a `StepResult`, or a URL. Every attempt gets the same key, and the
-            call must be idempotent by it. After an exception, the worker retries. Without `run`, the step only waits.
+            call must be idempotent by it. After an exception, the worker retries. Without `run`, the step only waits,
+            and needs a `timeout`.
         undo: A function `(order, key)` or a URL that reverses `run`. It gets the key of that run, which may never
             have reached your system.
         when: A function `(order)` that returns whether an order needs the step. By default, every order does.
-        timeout: How long the step may take from its start. By default, it waits without a limit.
+        timeout: How long the step may take from its start. By default, a step with `run` has no limit.
         on_timeout: `hold` keeps the order waiting and lists it as needing attention, `cancel` cancels its unshipped
             units, and `continue` skips the step.
         personal_data: Whether the functions get `order.customer`.

@@ -40,7 +40,7 @@ def preview(
     """List the past orders that the hold rule and the custom steps would treat differently. This changes nothing.
 
     Each order is evaluated as it was at its first fraud check, and compared with the holds and steps that it got then.
-    The command calls the rule and the `when` functions, but never `run` or `undo`. It exits with 1 if one of them fails.
+    The command calls the rule and the `when` functions, but never `run` or `undo`. It exits with 3 if one of them fails.
     """
     from orderwright.application.business_rules import HoldRule, check_rule
     from orderwright.application.custom_steps.definition import load_steps
@@ -74,7 +74,7 @@ def _rows(orders: Iterable["OrderPreview"], counts: Counter[str]) -> Iterator[di
     """Yield one row for each difference, and count the orders by kind of difference."""
     for order in orders:
         labels = {_ORDERS} | {f"{item.change} {item.name}".strip() for item in order.differences}
-        if order.differences:
+        if order.differences and _ERROR not in labels:
             labels.add(_DIFFERENT)
         if order.skipped:
             labels.add(f"not compared ({order.skipped})")

@@ -284,3 +284,12 @@ def test_a_failing_when_stops_only_its_order(shop):
     [error] = shop.dead_letters()
     assert "`when` of the step erp raised KeyError at test_lifecycle.py:" in error
     assert (shop.view("o1").order.risk, shop.view("o2").fulfillments[1].picking) == (None, True)
+
+
+def test_skipping_the_undo_of_a_repeated_step_says_that_the_step_runs_again(shop):
+    shop.add_step(result=StepResult.refused("no credit"))
+    shop.replies["undo"] = [StepResult.refused("unknown order")]
+    shop.submit()
+    shop.do(c.RetryStep("o1", name="erp"))
+    notices = [shop.do(c.SkipStep("o1", name="erp", note="entered manually")).notice for _ in range(2)]
+    assert (["only the undo was skipped" in notice for notice in notices], picking(shop)) == ([True, False], [1])

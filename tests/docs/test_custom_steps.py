@@ -160,7 +160,8 @@ def test_the_preview_lists_the_orders_that_would_be_treated_differently(pipeline
 
     monkeypatch.setenv("ORDERWRIGHT_CUSTOM_STEPS", "shop_steps:engraving")
     assert "step removed approval: 1" in run_cli("rules", "preview", "--from", "2020-01-01")
-    assert "error: 2" in run_cli("rules", "preview", "--from", "2020-01-01", "--hold-rule", "builtins:len")
+    output = run_cli("rules", "preview", "--from", "2020-01-01", "--hold-rule", "builtins:len")
+    assert ("error: 2" in output, "0 of 3 orders" in output) == (True, True)
     assert len(list(pipeline.client.events())) == history
 
 
