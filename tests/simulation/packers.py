@@ -21,7 +21,7 @@ class Packers:
     def __init__(self, world: "World", rng: Random) -> None:
         self._world = world
         self._rng = rng
-        self._sent: dict[str, str] = {}  # parcel -> its own tracking number, if it has one
+        self._sent: dict[str, str] = {}  # parcel -> the tracking number with which it left
 
     def process_pending(self) -> None:
         """Ship parcels from the pick list, and report again any shipment that is not yet recorded."""
@@ -52,8 +52,8 @@ class Packers:
 
     def _send(self, order_id: str, name: str, parcel: "Parcel") -> None:
         """Ship a parcel with its own label or a new one. Sometimes ship only a part, leaving the rest for later."""
-        tracking = self._sent[name] = self._world.services.own_label(name) if self._rng.random() < 0.2 else ""
-        self._world.services.hand_over(tracking or parcel.tracking)
+        self._sent[name] = self._world.services.own_label(name) if self._rng.random() < 0.2 else parcel.tracking
+        self._world.services.hand_over(self._sent[name])
         lines = [(self._rng.randint(1, 3), 1)] if self._rng.random() < 0.2 else []
         self._report_shipment(order_id, name, lines)
         if lines:
