@@ -92,7 +92,7 @@ class _Order:
         data = event.data
         match event.type:
             case "AuthorizationStarted" if not any(map(self._is_unpaid, self.model.shipped_parcels())):
-                return POINTS[:1], 0
+                return () if event.surcharge else POINTS[:1], 0  # a surcharge precedes its edit and the edit's steps
             case "FulfillmentPlanned" if data["assignments"] or any(b["units"]["quantity"] for b in data["backorders"]):
                 return POINTS[:2], 0
             case "LabelStarted" | "HandOverStarted" | "PickStarted":
@@ -131,5 +131,5 @@ class _Order:
         return bool(
             started["country"] != model.placed["country"]
             or (step.get("personal_data") and started["address"] != self.addresses)
-            or (started["calls"] and units - by_line(started.get("units", [])))
+            or units - by_line(started.get("units", []))
         )
