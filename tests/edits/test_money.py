@@ -1,7 +1,7 @@
 """The second payment of an edit, at Stripe and after a restore. `o1` costs EUR 44.99, and the added lid EUR 7."""
 
 from contextlib import ExitStack, closing
-from datetime import timedelta
+from datetime import UTC, date, timedelta
 
 import pytest
 
@@ -10,8 +10,11 @@ from orderwright import commands as c
 from orderwright.application.commands.payments import SyncPayment
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
+from orderwright.application.reports.payments import payment_rows
+from orderwright.application.reports.period import Period
 from orderwright.domain.errors import Incident
-from orderwright.domain.outside import AuthorizePayment, CapturePayment
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.reconciliation.exported_payments import recorded_authorizations
@@ -140,6 +143,45 @@ def test_a_payment_that_the_customer_completes_later_is_counted_once(open_shop, 
     shop.clock.advance(timedelta(minutes=2))
     shop.work()
     assert (shop.view("o1").order.edits[0].status, finish(shop)) == (expected, [kept, 700])
+
+
+def test_the_goods_do_not_wait_longer_for_a_checkout_than_for_any_payment(open_shop, monkeypatch):
+    shop, pending = open_shop(), Pending(reference="pi_slow", after=timedelta(hours=1))
+    monkeypatch.setattr(shop.router.payments, "authorize", lambda _request: pending)
+    monkeypatch.setattr(shop.router.payments, "inquire", lambda _request: pending)
+    assert add_lid(shop, unpaid_checkout(shop)) == "pending"
+    shop.clock.advance(shop.policy.payment_answer)
+    shop.work()
+    assert (outcome(shop), finish(shop)) == ("not_paid_in_time", [TOTAL])
+
+
+def test_a_payment_that_staff_capture_first_is_counted_once(open_shop):
+    shop = open_shop()
+    payment = shop.token("checkout", 700)
+    shop.world.after_call[AuthorizePayment] = lambda: shop.stripe.post(f"payment_intents/{payment}/capture")
+    assert (add_lid(shop, payment), finish(shop)) == ("applied", [TOTAL, 700])
+
+
+def test_a_dispute_of_the_second_payment_holds_the_goods(open_shop):
+    shop = open_shop()
+    add_lid(shop, payment := shop.token("prepaid", 700))
+    shop.stripe.dispute(payment)
+    shop.do(SyncPayment("o1"))
+    assert (shop.holds(), balance(shop.view("o1")).disputed) == (["HIGH_RISK_OF_FRAUD"], 700)
+
+
+def test_refunds_returns_and_the_report_span_both_payments(open_shop):
+    shop = open_shop()
+    add_lid(shop, shop.token("prepaid", 700))
+    shop.ship()
+    assert shop.take_back("o1", {3: 1}).refunded.amount == 700
+    assert shop.do(c.RefundOrder("o1", amount=200)).effect.refunded.amount == 200
+    assert shop.do(c.RefundOrder("o1", lines={2: 1})).effect.refunded.amount == 3000
+    assert finish(shop) == [TOTAL - 3200, 0]
+    assert (
+        sum(row.net for row in payment_rows(shop.store, Period(date(2000, 1, 1), date(2100, 1, 1), UTC))) * 100
+        == TOTAL - 3200
+    )
 
 
 def test_a_cancellation_does_not_wait_for_the_customer(open_shop):
@@ -271,6 +313,18 @@ def test_the_payment_of_a_lost_edit_is_not_kept_if_nobody_repeats_it(open_shop, 
     shop.do(c.ReleaseOrder("o1") if then == "release" else c.CancelOrder("o1"))
     shop.ship()
     assert sum(charges(shop)) - sum(shop.amounts("refunds")) == (TOTAL if then == "release" else 0)
+
+
+@pytest.mark.parametrize("kind", [None, "saved card"])
+@pytest.mark.parametrize("order_id", ["o2", "注" * 40], ids=["short ID", "hashed keys"])
+def test_a_worker_finds_the_payment_of_a_lost_edit_after_a_failover(open_shop, kind, order_id):
+    shop = open_shop(kind)
+    shop.submit(stored_id := encode_id(order_id), payment_token=shop.own)
+    backup = shop.back_up()
+    shop.do(c.EditOrder(order_id, add=LID, payment=shop.own))
+    shop.restore(backup, after=timedelta(minutes=1))
+    shop.do(c.EditOrder(order_id, add=[c.NewLine(sku="lid", quantity=1, amount=900)], payment=shop.own))
+    assert (charges(shop), shop.holds(stored_id), shop.dead_letters()) == ([700], ["RECOVERY"], {})
 
 
 def test_a_lost_refund_of_a_refused_edit_does_not_lower_the_price(open_shop):

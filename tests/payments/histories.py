@@ -46,6 +46,7 @@ EDIT_PAYMENTS = (
     {"": 4, "unpaid": 1},
     {"": 6, "too_little": 1, "too_much": 1},
 )
+EDIT_RACES = {"poll": 3, "cancel": 2, "cancel 1": 2, "capture": 2, "void": 1, "stripe_refund": 1, "review": 1}
 EDIT_OPTIONS = ({"": 6, "gift_card": 2, "only_gift_card": 1}, {"": 4, "steps": 1})
 WEBHOOKS = {"webhook": 5, "webhook 1": 1, "webhook 3": 1, "poll": 4}
 OPERATOR = {
@@ -102,6 +103,9 @@ def generate(seed, *, edits=False):
             index += rng.choice([0, 0, 1, 3])
             words = [pick({"": 4, "lag": 1}), "edit", pick(EDITS), *map(pick, EDIT_PAYMENTS)]
             actions[index:index] = [" ".join(filter(None, words)), *[action()] * ("unpaid" in words)]
+            if rng.random() < 0.5:
+                actions.insert(index, pick({f"race {rng.randrange(24)} {pick(EDIT_RACES)}": 4, "lose_response": 1}))
+                index += 1
             index += 1
     return _format(options, actions)
 

@@ -127,7 +127,7 @@ SELECT s.order_id, a.until,
     EXISTS (
         SELECT FROM events e
         WHERE e.stream = 'payment-' || s.order_id AND e.type = 'VoidFailed'
-          AND strpos(e.data ->> 'key', ':surcharge-') = 0)
+          AND coalesce(strpos(e.data ->> 'key', ':surcharge-'), 0) = 0)
 FROM (VALUES ('closed'), ('cancelled')) AS ended(stage)
 CROSS JOIN LATERAL (
     SELECT s.order_id, s.placed_position, s.authorized, s.captured, s.voided
@@ -139,7 +139,7 @@ CROSS JOIN LATERAL (
     SELECT (e.data ->> 'expires_at')::timestamptz AS until
     FROM events e
     WHERE e.stream = 'payment-' || s.order_id AND e.type = 'Authorized'
-      AND strpos(e.data ->> 'key', ':surcharge-') = 0 -- the summary counts the payment of an edit once it is captured
+      AND coalesce(strpos(e.data ->> 'key', ':surcharge-'), 0) = 0 -- not the payment of an edit
     ORDER BY e.version DESC
     LIMIT 1) AS a
 WHERE s.authorized > s.captured + s.voided AND a.until > clock_timestamp()
