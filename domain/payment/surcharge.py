@@ -67,7 +67,7 @@ def capture_id(order_id: str, edit: int) -> str:
 
 def is_capture_id(fulfillment_id: str) -> bool:
     """Return whether `capture_id` has built this ID."""
-    return fulfillment_id.partition("+")[2].startswith("s")
+    return "+s" in fulfillment_id
 
 
 def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: C901, PLR0911, PLR0912 - one case per event
