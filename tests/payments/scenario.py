@@ -87,6 +87,7 @@ class Scenario:
         self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
         self.polled_at = self.store.now()
         self.paused = self.lose_next = False
+        self.resolutions = set()  # the refunds that resolve disputes
         self.known_alerts = set()  # those that were recorded when the current capture started
         self.captures_before_run = self.oracle.captures()
         self._handle, self.account.handler.handle = self.account.handler.handle, self._on_request
@@ -131,6 +132,7 @@ class Scenario:
                 if listed == "listed":
                     self.oracle.paid_by_refund.add(subject["id"])
                     subject = self.account.set_status(subject["id"], "refunded")
+                    self.resolutions.add(subject["id"])
                 self._record_loss(subject)
 
     def review(self, kind="review"):
@@ -152,7 +154,9 @@ class Scenario:
 
     def settle_refund(self, status):
         for refund in self._select("refund", lambda it: it["status"] not in {"failed", status}):
-            self.account.set_status(refund["id"], status)
+            # If the refund that resolves a dispute fails unseen, Stripe's objects do not show who has the money.
+            if status != "failed" or refund["id"] not in self.resolutions - self.view.payment.external_refunds.keys():
+                self.account.set_status(refund["id"], status)
 
     # A user of the Stripe Dashboard
 
