@@ -3,13 +3,14 @@
 from typing import get_args
 
 from orderwright.application.projections import order_summary
+from orderwright.domain.custom_steps.events import CustomStepEvent
 from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.returns import ReturnEvent
 
 IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved"),
-    *(event.__name__ for event in get_args(ReturnEvent)),
+    *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *(
         "CaptureStarted",

@@ -70,6 +70,7 @@ def test_the_public_template_numbers_never_change():
         "CANCELLED": 2_000,
         "REFUNDED": 3_000_000,
         "RETURN": 4_000_000,
+        "EDITED": 100_000_000,
     }
 
 
