@@ -168,7 +168,10 @@ def require_within(
     requested = dict(lines)
     for bundle in bundles:
         if requested.get(bundle.line.number, 0) > (whole := bundle.whole_in(limit)):
-            raise CommandRefused(f"line {bundle.line.number} has {whole} complete bundle(s) {action}", field="lines")
+            parts = ", ".join(str(number) for number in bundle.numbers() if limit[number])
+            hint = f"; the components that are left have the lines {parts}" if parts and not whole else ""
+            problem = f"line {bundle.line.number} has {whole} complete bundle(s) {action}{hint}"
+            raise CommandRefused(problem, field="lines")
 
 
 def _split_per_bundle(total: int, count: int, weights: Sequence[int]) -> list[int]:

@@ -181,8 +181,8 @@ class EditOrder(OrderCommand):
         if edit.due and not is_paid:
             due = format_money(Money(amount=edit.due, currency=total.currency))
             raise CommandRefused(
-                f"the edit costs {due} more than the customer has approved; give a payment token for that amount, or "
-                "say how the shop has collected it",
+                f"the edit costs {due} more than the customer has approved; give a payment token for that amount "
+                "(--payment), or say how the shop has collected it (--paid-by)",
                 field="payment",
             )
         if edit.token.startswith(context.policy.paid_before) and edit.token in (

@@ -143,7 +143,7 @@ class Effect:
         if count := len(self.other_orders):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")
         if self.unbilled:
-            parts.append("not charged because the parcel was cancelled")
+            parts.append("cancelled or duplicate units not charged")
         return ", ".join(parts)
 
     def _edit_parts(self, removed: list[str], total: Money) -> list[str]:

@@ -90,7 +90,7 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: C90
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", dismiss
         case "count":
-            problem = f"A count at {warehouse} may have missed {units} in packed parcels, such as parcel {number}"
+            problem = f"Any count at {warehouse} while parcel {number} was packed may have missed {units}"
             return problem, "If a write-off came from such a count, correct the stock. Then dismiss this item.", dismiss
         case "deduction":
             return (
@@ -123,8 +123,8 @@ _ADDITION_ACTION = (
     "(orderwright parcels shipped --line), so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
-    "The units are recorded as shipped and are charged. If the parcel lacked them, reship or refund them (orderwright "
-    "parcels resolve --problem lost --line) and correct the stock. Then dismiss this item."
+    "The units are recorded as shipped and are charged. If the parcel lacked them, send them (orderwright parcels "
+    "reship --problem lost --line) or refund them (parcels refund), and correct the stock. Then dismiss this item."
 )
 _UNDEDUCTED_END = "Then dismiss this item. The stock report shows the units as a write-off, not as shipped."
 
