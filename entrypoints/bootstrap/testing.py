@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 from urllib.parse import quote, urlencode
 from uuid import uuid4
@@ -50,7 +50,7 @@ class InProcessPipeline:
     def __init__(self, runtime: Runtime) -> None:
         self._offset = timedelta(0)
         self._database_url = runtime.maintenance.database_url()
-        self.services = InProcessServices(clock=lambda: datetime.now(UTC) + self._offset)
+        self.services = InProcessServices(clock=runtime.storage.store().now)
         runtime.on_close(self.services.simulator.ledger.close)
         self.services.behave(
             drop_offs="manual" in runtime.settings.warehouse_services, one_capture=runtime.settings.one_capture

@@ -60,7 +60,7 @@ class Pipeline:
     def advance_time(self, duration: timedelta) -> None:
         """Move the pipeline's clock forward, so that timeouts and authorizations expire. Then call `run_until_idle`.
 
-        The clock that your own code reads, such as `datetime.now()`, does not change.
+        The system clock, which your own code reads, does not change.
         """
         if duration < timedelta(0):
             raise ValueError("time cannot move backward")

@@ -70,13 +70,13 @@ class CustomStepCaller:
             )
         person = request.person if isinstance(request.person, Person) else None
         order = step_order(request.subject, person, personal_data=step.personal_data)
-        reach(f"before_step_{function}", request.subject.placed.order_id)
+        reach("before_step_undo" if request.undo else "before_step_run", request.subject.placed.order_id)
         result: object
         if isinstance(target, str):
             result = _http_result(label, self._post(step, target, order, request), undo=request.undo)
         else:
             result = call_function(label, target, order, request.key)
-        reach(f"after_step_{function}", request.subject.placed.order_id)
+        reach("after_step_undo" if request.undo else "after_step_run", request.subject.placed.order_id)
         return _undo_result(label, result) if request.undo else _run_result(label, result)
 
     def _post(self, step: CustomStep, url: str, order: StepOrder, request: CallCustomStep) -> HttpResponse:

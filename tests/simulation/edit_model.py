@@ -10,6 +10,7 @@ _NEXT_STATE = {
     ("authorizing", "AuthorizationDeclined"): "failed",
     ("authorizing", "OperationNotDone"): "failed",
     ("authorized", "CaptureStarted"): "capturing",
+    ("prepaid", "CaptureStarted"): "capturing",
     ("authorized", "VoidStarted"): "voiding",
     ("capturing", "Captured"): "captured",
     ("capturing", "CaptureFailed"): "uncapturable",
@@ -82,7 +83,7 @@ class Edits:
             if self.pending is None or self.pending.number != number or event.amount.amount > self.pending.due:
                 return "the customer has not approved this surcharge"
             surcharge.amount = event.amount.amount
-        surcharge.state, surcharge.key = "captured" if getattr(event, "taken", "") else state, event.key
+        surcharge.state, surcharge.key = "prepaid" if getattr(event, "taken", "") else state, event.key
         return ""
 
 

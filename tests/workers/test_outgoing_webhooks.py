@@ -227,6 +227,7 @@ def test_lost_parcel_and_refund_are_reported(shop, webhooks):
         "currency": "EUR",
         "reference": "re_1",
         "parcel": None,
+        "edit": None,
     }
     assert receiver.events()[1]["data"] == expected
 

@@ -112,9 +112,10 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
     return pending
 
 
-def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
-    surcharge = view.payment.surcharges.get(key.part)
-    if surcharge is None or surcharge.open is None or surcharge.calls != key.ordinal:
+def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:  # noqa: C901, PLR0912 - one case per response
+    if (surcharge := view.payment.surcharges.get(key.part)) is None:
+        raise unexpected_response(key, response)
+    if surcharge.open is None or surcharge.calls != key.ordinal:
         return StepResult()
     call, now, payment_id = surcharge.open_key, context.now, capture_id(view.order_id, key.part)
     event: payments.PaymentEvent

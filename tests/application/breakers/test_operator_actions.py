@@ -33,7 +33,15 @@ class Harness:
         return min(limit, 12 if Step.CAPTURE in steps else 0)
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
-        assert set(steps) == {Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.SYNC, Step.REFUND, Step.RECOVER}
+        assert set(steps) == {
+            Step.AUTHORIZE,
+            Step.CAPTURE,
+            Step.VOID,
+            Step.SYNC,
+            Step.REFUND,
+            Step.RECOVER,
+            Step.SURCHARGE,
+        }
         self.excluded_periods.append((began, ended))
         return 1
 

@@ -111,7 +111,7 @@ def test_opening_restores_attempts_immediately_and_again_later(fleet: Fleet) -> 
         breakers.report("payment", run(number), SERVER_ERROR, 0.0)
         fleet.seconds += 0.1
     ((steps, since),) = fleet.restored
-    assert set(steps) == {Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.SYNC, Step.REFUND, Step.RECOVER}
+    assert set(steps) == {Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.SYNC, Step.REFUND, Step.RECOVER, Step.SURCHARGE}
     assert began - timedelta(seconds=10) < since <= began
     fleet.seconds += 2.5
     breakers.refresh()

@@ -45,7 +45,12 @@ def points_in_source() -> list[str]:
     fail_point_calls = [
         call for call in calls if isinstance(call.func, ast.Name) and call.func.id in {"reach", "passing"}
     ]
-    return [str(call.args[0].value) for call in fail_point_calls if isinstance(call.args[0], ast.Constant)]
+    return [
+        str(node.value)
+        for call in fail_point_calls
+        for node in ast.walk(call.args[0])
+        if isinstance(node, ast.Constant)
+    ]
 
 
 def test_registered_points_match_those_in_the_source() -> None:

@@ -9,8 +9,8 @@ import pytest
 from orderwright.application.breakers.model import State
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.domain.order.events import HoldReason
+from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import display_text
 from orderwright.entrypoints.web.dashboard.pipeline_overview import by_minute, chart
@@ -24,7 +24,7 @@ def test_pipeline_shows_order_counts_and_all_services(shop: PostgresShop, databa
     catch_up(database)
     page = " ".join(admin.page("/pipeline").text.split())
     assert "placed 2 awaiting risk check" in page
-    for service in set(DEPENDENCY.values()):
+    for service in set(BUILT_IN_DEPENDENCIES):
         assert service in page
 
 
@@ -116,7 +116,7 @@ def test_every_stage_step_and_service_has_a_label() -> None:
         FULFILLMENTS,
     )
     assert set(display_text.STEPS) == set(Step)
-    assert set(display_text.SERVICES) == set(DEPENDENCY.values())
+    assert set(display_text.SERVICES) == set(BUILT_IN_DEPENDENCIES)
     assert all(display_text.spaced(reason) for reason in HoldReason)
 
 

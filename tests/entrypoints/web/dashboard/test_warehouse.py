@@ -135,7 +135,7 @@ def test_tracking_data_and_delivery_outcomes_are_corrected(shop: PostgresShop, p
 
 def test_removed_units_that_left_are_reported_and_charged(shop: PostgresShop, packer: Browser, database: str) -> None:
     packer.submit("/order/o1", "/cancel/o1", scope="lines", reason="customer", **{"line-2": "1"})
-    settle(shop, lambda view: view.order.cancelled)
+    settle(shop, lambda view: view.order.cancelled and view.fulfillments[1].picking)  # with its new label
     catch_up(database)
     assert "of 1 pot" in packer.page("/shipped/1/o1").text
     packer.submit("/attention", "/shipped/1/o1", **{"line-1": "3", "line-2": "1"})
