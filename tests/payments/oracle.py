@@ -7,7 +7,7 @@ from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-PRICES = {"cup": 500, "pot": 3000, "ebook": 700, "lid": 650, "vase": 3800}
+PRICES = {"cup": 500, "pot": 3000, "ebook": 700, "lid": 650, "vase": 3800, "mug": 350, "saucer": 75}
 SHIPPING = 499
 NOTICE_WITHIN = timedelta(hours=2)
 """Even without a webhook, an older loss must stop the goods."""

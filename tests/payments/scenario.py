@@ -18,6 +18,7 @@ from orderwright.application.commands.orders import CancelOrder, HoldOrder, Rele
 from orderwright.application.commands.payments import ChangePaymentToken, CollectPayment, RefundOrder
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.shipping.commands import ShipParcel
+from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderEdited, SettledElsewhere
 from orderwright.domain.order.editing import NewLine, Swap
@@ -40,6 +41,10 @@ EVENT_RETENTION = timedelta(days=29)
 WORKER_KEY = "sk_test_worker"
 CARDS = {"good": "pm_card_visa", "bad": "pm_card_chargeDeclinedIncorrectCvc"}
 GIFT_CARDS = {"gift_card": 1200, "only_gift_card": 4999}
+RECIPES = {
+    "cup": (Component(sku="mug", quantity=1, price_weight=350), Component(sku="saucer", quantity=2, price_weight=75))
+}
+"""With the option `bundle`, a cup is a bundle of the same price."""
 EDITS = {
     "add": {"add": [NewLine(sku="lid", quantity=1, amount=PRICES["lid"])]},
     "upgrade": {"swap": [Swap(line=2, sku="vase", amount=PRICES["vase"])]},
@@ -188,11 +193,17 @@ class Scenario:
             placed = structs.replace(an_order(*self.lines), payment_token=self.token, not_before=not_before)
             settled = (SettledElsewhere(by="Gift card", amount=self.oracle.outside),) if self.oracle.outside else ()
             placed = structs.replace(placed, settled=settled, amount_step=self.oracle.step)
+            lines, bundles = expand_lines(
+                placed.lines, RECIPES if "bundle" in self.options else {}, len(self.lines) + 1
+            )
+            placed = structs.replace(placed, lines=lines, bundles=bundles)
             self.bindings.add(self.token)
             self.store.append([order_placed_request(placed, self.store, self.shop.policy)])
 
     def stock(self, sku):
-        self.shop.receive(sku)
+        parts = RECIPES.get(sku, ()) if "bundle" in self.options else ()
+        for name in [part.sku for part in parts] or [sku]:
+            self.shop.receive(name)
 
     def ship(self, cups=None):
         for number in self._pick_list()[:1]:
@@ -207,7 +218,11 @@ class Scenario:
 
     def edit(self, change, *how):
         """Edit the order. `how` is `paid_by`, or the options of the payment for the amount that the preview shows."""
-        last = {"remove": {len(self.view.order.placed.lines): 1}} if self.view.order.placed else EDITS["remove"]
+        last = (
+            {"remove": {placed.ordered_lines()[-1].number: 1}}
+            if (placed := self.view.order.placed)
+            else EDITS["remove"]
+        )
         fields = EDITS.get(change, last)
         for sku in ("lid", "vase"):
             self.stock(sku)

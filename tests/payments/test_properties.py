@@ -78,7 +78,8 @@ EDIT_BUGS = {
 @pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 9))])
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
-    for history in (generate(seed, edits=seed % 3 == 0) for seed in range(first, first + BATCH_SIZE)):
+    for seed in range(first, first + BATCH_SIZE):
+        history = "bundle " * (seed % 4 == 0) + generate(seed, edits=seed % 3 == 0)
         if message := violation(history):
             pytest.fail(f"{message}\nTrace it with: python -m tests.payments '{shrink(history)}'")
 
@@ -130,6 +131,7 @@ def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
         ("automatic: lag submit; edit add manual session; edit remove_last", 4999),
         ("manual gift_card: submit; ship 1; edit add paid_by", 3799),
         ("only_gift_card: submit; edit downgrade; edit add; edit add automatic", 0),
+        ("manual bundle: submit; ship 1; edit remove; edit upgrade stored", 5299),
         ("stored steps: submit; edit add automatic; edit remove", 5100),
     ],
 )
