@@ -136,7 +136,7 @@ def test_each_token_has_its_own_rate_limit(database, monkeypatch):
 
 def test_an_edit_needs_the_payments_scope_only_for_a_second_payment(api):
     assert api.send("POST", "/orders", json=document(order_id="edited")).status == 201
-    token = api.tokens.create("support", [Scope.ORDERS], actor="test")
+    token = api.tokens.create("editor", [Scope.ORDERS], actor="test")
     edit = partial(api.send, "POST", "/orders/edited/edit")
     add = {"add": [{"sku": "LID", "quantity": 1, "amount": 700}]}
     for payment in ({"payment": "tok_second"}, {"paid_by": "Cash"}):
