@@ -10,7 +10,7 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, positive
 from orderwright.application.submission import parse_note, parse_token
-from orderwright.application.submission.order_update_validation import parse_text
+from orderwright.application.submission.order_update_validation import parse_label, parse_text
 from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.bundles import as_ordered, expand_lines
 from orderwright.domain.errors import CommandRefused
@@ -47,7 +47,8 @@ class EditOrder(OrderCommand):
         add: The lines to add.
         remove: Quantities to remove by line number (from 1), such as `{2: 1}`.
         payment: The token of the payment method for a higher total. Only the difference is charged.
-        paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`.
+        paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`. It is stored
+            unencrypted, so it must not contain personal data.
         revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
         notify: Whether to email the customer once the edit is applied.
         note: An explanation, stored in the order's history.
@@ -76,7 +77,7 @@ class EditOrder(OrderCommand):
             "add": tuple(_checked(line, NewLine, "add") for line in self.add),
             "remove": checked_lines(self.remove or None),
             "payment": None if self.payment is None else parse_token(self.payment),
-            "paid_by": None if self.paid_by is None else parse_text(self.paid_by, "paid_by"),
+            "paid_by": None if self.paid_by is None else parse_label(self.paid_by, "paid_by"),
             "note": parse_note(self.note),
         }
 

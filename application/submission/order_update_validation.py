@@ -5,12 +5,13 @@ from pydantic import TypeAdapter, ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
 from orderwright.application.submission.normalization import as_utf8, normalize_order
-from orderwright.application.submission.schema import Part, Payment, ShipTo, Text
+from orderwright.application.submission.schema import Label, Part, Payment, ShipTo, Text
 from orderwright.application.submission.to_event import to_address
 from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
 from orderwright.domain.values import Address
 
 _TEXT: TypeAdapter[str] = TypeAdapter(Text)
+_LABEL: TypeAdapter[str] = TypeAdapter(Label)
 
 
 class _Change(Part):
@@ -44,10 +45,19 @@ def parse_token(text: str) -> str:
 
 def parse_text(text: str, field: str) -> str:
     """Validate one line of text, such as a product name. Raise `Refusal` if it is malformed or contains card data."""
+    return _parse_line(_TEXT, text, field, "must be one line of 1 to 200 characters")
+
+
+def parse_label(text: str, field: str) -> str:
+    """Validate a short text that is stored unencrypted. Like `parse_text`, but also refuse email addresses."""
+    return _parse_line(_LABEL, text, field, "must be one line of 1 to 100 characters without @, as it is not encrypted")
+
+
+def _parse_line(adapter: TypeAdapter[str], text: str, field: str, reason: str) -> str:
     try:
-        checked = _TEXT.validate_python(text, strict=True).strip()
+        checked = adapter.validate_python(text, strict=True).strip()
     except ValidationError:
-        raise Refusal([FieldError(field=field, reason="must be one line of 1 to 200 characters")]) from None
+        raise Refusal([FieldError(field=field, reason=reason)]) from None
     if contains_card_data(checked):
         raise Refusal([FieldError(field=field, reason=CARD_DATA)])
     return checked

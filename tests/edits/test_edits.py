@@ -148,6 +148,13 @@ def test_an_edit_after_a_partial_shipment_charges_each_unit_once(shop, options, 
     assert finish(shop) == ("delivered", TOTAL + charged)
 
 
+def test_paid_by_is_not_encrypted_and_so_must_not_contain_an_email_address(shop):
+    shop.submit()
+    with pytest.raises(CommandRefused, match="paid_by.*not encrypted"):
+        edit(shop, add=LID, paid_by="PayPal ada@example.com")
+    assert not shop.view("o1").order.edits
+
+
 def test_an_edit_before_the_authorization_never_raises_it(shop):
     shop.place("o1")
     edit(shop, add=LID, payment=TOKEN)
