@@ -29,6 +29,11 @@ class _StepCommand(OrderCommand):
             raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
         return {} if self.parcel is None else {"parcel": positive(self.parcel, "parcel")}
 
+    def notice(self, after: OrderView) -> str:
+        if any(step.name == self.name for step in after.process.custom_steps.planned):
+            return ""
+        return f"the order has no step named {self.name} so far; the command takes effect only if the order gets one"
+
     def _parcel(self, view: OrderView) -> int:
         if self.step_key is None:
             return signals.find_parcel(view, self.name, self.parcel)
@@ -156,10 +161,9 @@ class SkipStep(_StepCommand):
 
     def notice(self, after: OrderView) -> str:
         runs = [task.run for task in tasks(after) if task.step.name == self.name and self.parcel in {None, task.parcel}]
-        repeats = any(run.number > 1 and run.status == "planned" for run in runs)
-        return (
-            "only the undo was skipped, so the step runs again; to prevent that, skip it once more" if repeats else ""
-        )
+        if any(run.number > 1 and run.status == "planned" for run in runs):
+            return "only the undo was skipped, so the step runs again; to prevent that, skip it once more"
+        return super().notice(after)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         return self._is_subject_of(earlier.find(CustomStepSignaled)[0], earlier.before)

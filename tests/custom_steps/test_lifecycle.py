@@ -95,6 +95,15 @@ def test_an_early_signal_ends_the_wait_but_not_the_call(shop):
             complete(shop, **other)
 
 
+@pytest.mark.parametrize("command", [c.CompleteStep("o1", name="epr"), c.SkipStep("o1", name="epr", note="not needed")])
+def test_a_signal_before_the_steps_are_planned_says_that_its_name_is_unchecked(shop, command):
+    shop.add_step()
+    shop.place("o1")
+    assert "no step named epr" in shop.do(command).notice
+    assert (shop.statuses(), picking(shop)) == (["waiting"], [])
+    assert shop.do(c.CompleteStep("o1", name="erp")).notice == ""
+
+
 def test_a_signal_during_the_call_is_kept(shop):
     def answer_first():
         shop.handler.execute(c.CompleteStep("o1", name="erp"), actor="erp")
