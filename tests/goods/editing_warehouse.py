@@ -17,7 +17,7 @@ class EditingWarehouse(PhysicalWarehouse):
         return [*super().actions(), self.receive, self.pack, self.change_address, *[self.edit] * 5]
 
     def edit(self):
-        """Request an edit. Somebody else may act before the worker starts, or while it waits for the gateway."""
+        """Request an edit. Another command may run before the worker starts, or while it waits for the gateway."""
         order_id = self.random.choice(self.orders[-2:])
         changes = self._changes(len(self.shop.view(order_id).order.placed.lines_by_number()))
         for payment in ({}, self.random.choice([{"payment": "tok_second"}, {"paid_by": "Cash"}])):

@@ -326,7 +326,7 @@ def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
         )
         if kept[parcel_id]:
             changes += _outdate_label(view, number, context)
-        # Whoever cancels a whole parcel expects it not to ship, and its label shows whether it did.
+        # A fully cancelled parcel needs no check: a carrier scan of its label reveals whether it left.
         if parcel.may_be_packed() and (kept[parcel_id] or not isinstance(event, orders.LinesCancelled)):
             changes += request_check(view, number, "removal", removed, context)
     return changes + update_backorders(view, event.backorders, context)

@@ -1,4 +1,4 @@
-"""Record that a parcel has left, whoever reports it: staff, a warehouse service or a carrier's scan.
+"""Record that a parcel has left, as reported by staff, a warehouse service or a carrier's scan.
 
 What physically happened takes precedence over the plan. Units that left although they were cancelled or removed from
 the parcel are recorded as surplus and deducted from the stock. `surplus_acceptance.py` decides what follows. Where
