@@ -2,13 +2,17 @@
 
 Units that are allocated to an order still count as on hand until their parcel ships. Backorders are served first-in,
 first-out. A new order can use only the units that are neither allocated nor needed for a backorder.
+
+Incoming units are not on hand and are never allocated. A transfer removes units at its origin and makes them incoming
+at its destination, where they are in transit until they are received.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
-from typing import NamedTuple, assert_never
+from datetime import date, datetime
+from typing import ClassVar, NamedTuple, assert_never
 
-from msgspec import Struct, field
+from msgspec import Struct, convert, field
+from msgspec.structs import asdict, replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
@@ -17,11 +21,18 @@ from orderwright.domain.event import Event
 
 
 class StockReceived(Event, frozen=True, kw_only=True):
-    """Goods arrived at the warehouse. `delivery` is the reference of the inbound delivery."""
+    """Goods arrived at the warehouse. `delivery` is the reference of the inbound delivery.
+
+    The units reduce what is still expected under that reference. `transferred` of them were in transit from another
+    warehouse.
+    """
+
+    SCHEMA: ClassVar[int] = 2
 
     quantity: int
     delivery: str
     at: datetime
+    transferred: int = 0
 
 
 class StockAllocated(Event, frozen=True, kw_only=True):
@@ -72,15 +83,78 @@ class StockAdjusted(Event, frozen=True, kw_only=True):
     at: datetime
 
 
-StockEvent = (
-    StockReceived
-    | StockAllocated
-    | StockBackordered
-    | BackorderWithdrawn
-    | AllocationReleased
-    | StockShipped
-    | StockAdjusted
-)
+class StockCounted(Event, frozen=True, kw_only=True):
+    """Staff counted `quantity` units at `counted_at`. The event itself does not change the quantity on hand.
+
+    `packed` further units were in packed parcels that the count left out. A `difference` other than 0 was booked by the
+    `StockAdjusted` just before this event.
+    """
+
+    quantity: int
+    packed: int
+    difference: int
+    counted_at: datetime
+    by: str
+    at: datetime
+
+
+class StockExpected(Event, frozen=True, kw_only=True):
+    """An inbound delivery of `quantity` units was announced or changed. `outstanding` of them have not arrived yet.
+
+    `origin` is the warehouse that sent a transfer, and empty for a supplier. Only a transfer can lack `expected_on`.
+    """
+
+    delivery: str
+    quantity: int
+    outstanding: int
+    expected_on: date | None
+    origin: str
+    by: str
+    at: datetime
+
+
+class IncomingStockCancelled(Event, frozen=True, kw_only=True):
+    """The remaining `quantity` units of an inbound delivery will not arrive."""
+
+    delivery: str
+    quantity: int
+    lost: bool
+    by: str
+    at: datetime
+
+
+class StockTransferred(Event, frozen=True, kw_only=True):
+    """Units left for the warehouse `destination`, reducing the quantity on hand.
+
+    A negative `quantity` reverses the part of a cancelled transfer that never arrived.
+    """
+
+    quantity: int
+    delivery: str
+    destination: str
+    by: str
+    at: datetime
+
+
+BookingEvent = StockReceived | StockAdjusted | StockCounted | StockExpected | IncomingStockCancelled | StockTransferred
+"""The events that record what staff or suppliers did, as opposed to order processing."""
+StockEvent = BookingEvent | StockAllocated | StockBackordered | BackorderWithdrawn | AllocationReleased | StockShipped
+
+
+def movements(event: StockEvent) -> dict[str, int]:
+    """Return how an event changes the quantity on hand, by kind: received, shipped, adjusted or transferred."""
+    match event:
+        case StockReceived(quantity=quantity, transferred=transferred):
+            return {"received": quantity - transferred, "transferred": transferred}
+        case StockShipped(quantity=quantity):
+            return {"shipped": -quantity}
+        case StockAdjusted(quantity=quantity):
+            return {"adjusted": quantity}
+        case StockTransferred(quantity=quantity):
+            return {"transferred": -quantity}
+        case _:
+            return {}
+
 
 # --- commands ---
 
@@ -142,19 +216,53 @@ class Adjust(Struct, frozen=True, kw_only=True):
     at: datetime
 
 
-StockCommand = Receive | Allocate | Backorder | Leave | Release | ConfirmShipped | Adjust
+class Expect(Struct, frozen=True, kw_only=True):
+    """Announce or change a delivery of `quantity` units in total, of which `received` have already arrived.
+
+    A change without `expected_on` keeps the date.
+    """
+
+    delivery: str
+    quantity: int
+    received: int
+    expected_on: date | None
+    by: str
+    at: datetime
+    origin: str = ""
+
+
+class Record(Struct, frozen=True, kw_only=True):
+    """Record a count, a transfer or the cancellation of a delivery."""
+
+    event: StockCounted | StockTransferred | IncomingStockCancelled
+
+
+StockCommand = Receive | Allocate | Backorder | Leave | Release | ConfirmShipped | Adjust | Expect | Record
 
 # --- state ---
 
 
+class Incoming(Struct, frozen=True, kw_only=True):
+    """A delivery with outstanding units. See `StockExpected`."""
+
+    quantity: int
+    outstanding: int
+    expected_on: date | None
+    origin: str
+
+
 class Stock(Struct, frozen=True, kw_only=True):
-    """Current stock levels. `allocations` is keyed by fulfillment ID; `backorders` by order ID, oldest first."""
+    """Current stock levels. `allocations` is keyed by fulfillment ID; `backorders` by order ID, oldest first.
+
+    `incoming` is keyed by delivery ID.
+    """
 
     on_hand: int = 0
     allocated: int = 0
     backordered: int = 0
     allocations: Mapping[str, int] = field(default_factory=dict)
     backorders: Mapping[str, int] = field(default_factory=dict)
+    incoming: Mapping[str, Incoming] = field(default_factory=dict)
 
     def unallocated(self) -> int:
         """Return the quantity on hand that belongs to no parcel."""
@@ -207,7 +315,9 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
         case Receive(quantity=quantity):
             if quantity <= 0:
                 raise CommandRefused("must be at least 1", field="quantity")
-            return [StockReceived(quantity=quantity, delivery=command.delivery, at=command.at)]
+            incoming = stock.incoming.get(command.delivery)
+            transferred = min(quantity, incoming.outstanding) if incoming and incoming.origin else 0
+            return [StockReceived(quantity=quantity, delivery=command.delivery, at=command.at, transferred=transferred)]
         case Allocate():
             return _allocate(command, stock)
         case Backorder(order_id=order_id, quantity=quantity):
@@ -239,6 +349,16 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
                     field="quantity",
                 )
             return [StockAdjusted(quantity=command.quantity, reason=command.reason, by=command.by, at=command.at)]
+        case Expect():
+            return _expect(command, stock)
+        case Record(event=event):
+            if isinstance(event, StockTransferred) and event.quantity > max(0, stock.available()):
+                raise CommandRefused(
+                    f"cannot transfer {event.quantity} unit(s): {stock.on_hand} are on hand, of which "
+                    f"{max(0, stock.available())} are not needed for orders",
+                    field="quantity",
+                )
+            return [event]
         case _:
             assert_never(command)
 
@@ -266,6 +386,27 @@ def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
     return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
 
 
+def _expect(command: Expect, stock: Stock) -> Sequence[StockEvent]:
+    before, outstanding = stock.incoming.get(command.delivery), max(0, command.quantity - command.received)
+    if before and before.origin and command.quantity != before.quantity:
+        raise CommandRefused(
+            f"delivery {command.delivery} is a transfer of {before.quantity} unit(s) from {before.origin}, so only its "
+            "date can change; receive what arrives and cancel the rest",
+            field="quantity",
+        )
+    after = Incoming(
+        quantity=command.quantity,
+        outstanding=outstanding,
+        expected_on=command.expected_on or (before.expected_on if before else None),
+        origin=before.origin if before else command.origin,
+    )
+    if after == before or not (before or outstanding):
+        return []
+    if not (after.expected_on or after.origin):
+        raise CommandRefused(f"delivery {command.delivery} is new, so it needs a date", field="date")
+    return [StockExpected(delivery=command.delivery, by=command.by, at=command.at, **asdict(after))]
+
+
 def _may_fill_more(before: "Stock | _UndoRecord", after: Stock) -> bool:
     """Check from the totals alone whether any backordered order might now get more units."""
     freed = (after.on_hand - after.allocated) - (before.on_hand - before.allocated)
@@ -279,6 +420,7 @@ class _UndoRecord(NamedTuple):
     on_hand: int
     allocated: int
     backordered: int
+    incoming: Mapping[str, Incoming]
     entry: int | None = None
     position: int = 0
 
@@ -298,6 +440,7 @@ class Ledger:
         self._backordered = start.backordered
         self._allocations = dict(start.allocations)
         self._backorders = dict(start.backorders)
+        self._incoming = start.incoming  # replaced on every change, so that undo records can share it
         self._positions = {order_id: position for position, order_id in enumerate(start.backorders)}
         self._next_position = len(self._positions)
         self._proposed: list[_UndoRecord] = []
@@ -314,13 +457,12 @@ class Ledger:
             backordered=self._backordered,
             allocations=self._allocations,
             backorders=self._backorders,
+            incoming=self._incoming,
         )
 
     def apply(self, event: StockEvent) -> None:
         """Apply a committed event."""
         match event:
-            case StockReceived(quantity=quantity) | StockAdjusted(quantity=quantity):
-                self._on_hand += quantity
             case StockAllocated(fulfillment_id=fulfillment_id, quantity=quantity):
                 self._allocations[fulfillment_id] = self._allocations.get(fulfillment_id, 0) + quantity
                 self._allocated += quantity
@@ -339,7 +481,7 @@ class Ledger:
                 self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
             case _:
-                assert_never(event)
+                self._book(event)
         self.version += 1
 
     def propose(self, event: StockEvent) -> None:
@@ -350,9 +492,8 @@ class Ledger:
                 entry, position = self._backorders.get(order_id), self._positions.get(order_id, 0)
             case StockAllocated() | AllocationReleased() | StockShipped():
                 entry = self._allocations.get(event.fulfillment_id)
-            case StockReceived() | StockAdjusted():
-                pass  # only the totals change
-        self._proposed.append(_UndoRecord(event, self._on_hand, self._allocated, self._backordered, entry, position))
+        totals = self._on_hand, self._allocated, self._backordered
+        self._proposed.append(_UndoRecord(event, *totals, self._incoming, entry, position))
         self.apply(event)
 
     def take_back(self) -> None:
@@ -360,6 +501,7 @@ class Ledger:
         change = self._proposed.pop()
         self.version -= 1
         self._on_hand, self._allocated, self._backordered = change.on_hand, change.allocated, change.backordered
+        self._incoming = change.incoming
         match change.event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 self._restore_backorder(order_id, change)
@@ -368,8 +510,6 @@ class Ledger:
                     self._allocations.pop(change.event.fulfillment_id, None)
                 else:
                     self._allocations[change.event.fulfillment_id] = change.entry
-            case StockReceived() | StockAdjusted():
-                pass
 
     def settle(self) -> int:
         """Mark all proposed events as committed and return their number."""
@@ -389,6 +529,25 @@ class Ledger:
         for change in proposed:
             self.propose(change.event)
         return [order_id for order_id, units in fillable_now.items() if units > fillable_before.get(order_id, 0)]
+
+    def _book(self, event: BookingEvent) -> None:
+        self._on_hand += sum(movements(event).values())
+        match event:
+            case StockReceived(delivery=delivery):
+                if before := self._incoming.get(delivery):
+                    self._set_incoming(delivery, replace(before, outstanding=before.outstanding - event.quantity))
+            case StockExpected(delivery=delivery):
+                self._set_incoming(delivery, convert(event, Incoming, from_attributes=True))
+            case IncomingStockCancelled(delivery=delivery):
+                self._set_incoming(delivery, None)
+            case StockAdjusted() | StockCounted() | StockTransferred():
+                pass
+            case _:
+                assert_never(event)
+
+    def _set_incoming(self, delivery: str, incoming: Incoming | None) -> None:
+        others = {name: item for name, item in self._incoming.items() if name != delivery}
+        self._incoming = others | {delivery: incoming} if incoming and incoming.outstanding > 0 else others
 
     def _reduce_allocation(self, fulfillment_id: str, quantity: int) -> None:
         self._allocated -= quantity

@@ -155,11 +155,15 @@ from orderwright.domain.shipping import CustomsEntry, ParcelDetails
 from orderwright.domain.stock import (
     AllocationReleased,
     BackorderWithdrawn,
+    IncomingStockCancelled,
     StockAdjusted,
     StockAllocated,
     StockBackordered,
+    StockCounted,
+    StockExpected,
     StockReceived,
     StockShipped,
+    StockTransferred,
 )
 from orderwright.domain.values import Money, OrderLine, Units
 
@@ -216,6 +220,7 @@ __all__ = [
     "HoldPlaced",
     "HoldReason",
     "HoldReleased",
+    "IncomingStockCancelled",
     "LabelFailed",
     "LabelOutdated",
     "LabelPurchased",
@@ -303,8 +308,11 @@ __all__ = [
     "StockAdjusted",
     "StockAllocated",
     "StockBackordered",
+    "StockCounted",
+    "StockExpected",
     "StockReceived",
     "StockShipped",
+    "StockTransferred",
     "StoodDown",
     "TrackingCorrected",
     "TrackingNamed",
