@@ -27,7 +27,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
         *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
-        parcels.ReadyForPickup,
+        *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

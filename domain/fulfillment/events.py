@@ -184,6 +184,27 @@ class PickRefused(TimelineEvent, frozen=True, kw_only=True):
         return f"pick rejected by the warehouse ({self.code})"
 
 
+class ParcelPacked(TimelineEvent, frozen=True, kw_only=True):
+    """Staff packed the parcel, and its box contains exactly `units`. This replaces any earlier record."""
+
+    units: tuple[Units, ...]
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"packed with {format_units(self.units)}"
+
+
+class ParcelUnpacked(TimelineEvent, frozen=True, kw_only=True):
+    """Staff emptied the parcel's box and put its units back, or the parcel was recorded as packed by mistake."""
+
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return "unpacked"
+
+
 class ReadyForPickup(TimelineEvent, frozen=True, kw_only=True):
     """Staff prepared the parcel for store pickup. The customer should collect it by `due`."""
 
@@ -525,6 +546,8 @@ FulfillmentEvent = (
     | PickStarted
     | PickAccepted
     | PickRefused
+    | ParcelPacked
+    | ParcelUnpacked
     | ReadyForPickup
     | StandDownStarted
     | PickWithdrawn

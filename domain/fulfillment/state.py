@@ -27,6 +27,8 @@ from orderwright.domain.fulfillment.events import (
     LabelStarted,
     LabelVoided,
     ParcelDetailsSet,
+    ParcelPacked,
+    ParcelUnpacked,
     PickAccepted,
     PickRefused,
     PickStarted,
@@ -58,6 +60,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `open`: the external call that was started and has no result yet.
     - `picking`: a warehouse service or the pick list has the parcel. `pick` is the service's reference and `due` the
       shipping deadline.
+    - `packed`: the units last recorded as being in the box. They differ from `units` if the parcel changed afterward,
+      and remain when it ships or is cancelled. Empty if the parcel was never packed, or was unpacked.
     - `leaving`: the warehouse service could not cancel the pick.
     - `followed`: the configured carrier can track the parcel.
     - `is_numbered`: `tracking` is a real tracking number at `carrier`.
@@ -102,6 +106,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     picking_since: datetime | None = None
     pick: str = ""
     due: datetime | None = None
+    packed: tuple[Units, ...] = ()
     ready_for_pickup: bool = False
     stand_downs: int = 0
     leaving: bool = False
@@ -269,6 +274,10 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             )
         case PickAccepted(reference=reference, at=at):
             return replace(fulfillment, open=None, picking=True, picking_since=at, pick=reference)
+        case ParcelPacked(units=units):
+            return replace(fulfillment, packed=units)
+        case ParcelUnpacked():
+            return replace(fulfillment, packed=())
         case ReadyForPickup(due=due):
             return replace(fulfillment, ready_for_pickup=True, due=due)
         case StandDownStarted(key=key, ordinal=ordinal, at=at):

@@ -18,7 +18,7 @@ ALLOWED_AFTER_CLOSE = {
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved"),
-    *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn"),
+    *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
 }
 _DELIVERY = {"Delivered", "Undelivered"}
 _LABEL_REFUND = {"LabelRefundStarted", "LabelRefunded", "LabelRefundFailed", "CallNotDone"}

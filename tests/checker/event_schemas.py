@@ -252,6 +252,8 @@ SHAPES: dict[str, dict[str, Any]] = {
         "at": "timestamp",
     },
     "ContentsConfirmed": {"by": "nonblank", "at": "timestamp"},
+    "ParcelPacked": {"units": [UNITS], "by": "nonblank", "at": "timestamp"},
+    "ParcelUnpacked": {"by": "nonblank", "at": "timestamp"},
     "UnitsRestored": {"units": [UNITS], "at": "timestamp"},
     "UnitsAdded": {"units": [UNITS], "at": "timestamp"},
     "LabelOutdated": {"at": "timestamp"},

@@ -307,9 +307,9 @@ def _with_unused_labels(table: Table) -> Table:
 
 
 def _with_late_reports(table: Table) -> Table:
-    """Add the checks, and the reports that amend a parcel which has left. `_fulfillment_rules` restricts them."""
+    """Add checks, packing, and the reports that amend a parcel which has left. `_fulfillment_rules` restricts them."""
     for state in set(table.values()):
-        table |= {(state, "CheckRequested"): state}
+        table |= {(state, event): state for event in ("CheckRequested", "ParcelPacked", "ParcelUnpacked")}
         stage, comma, label = state.partition(",")
         if stage in {"gone", "collected", "delivered", "undelivered", "down", "owed", "refunding"}:
             table |= {(state, event): state for event in ("SentAnyway", "ContentsConfirmed", "TrackingCorrected")}
@@ -489,7 +489,7 @@ def _early_reauthorizations(events: Sequence[Event]) -> Iterator[str]:
                 pass
 
 
-def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
+def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR0912 - one case per rule
     types = [event.type for event in events]
     for index, event in enumerate(events):
         earlier = types[:index]
@@ -506,6 +506,10 @@ def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
                 yield "DeliveryWithdrawn does not replace one delivery result with another"
             case "ContentsConfirmed" | "TrackingCorrected" if not has_left:
                 yield f"{event.type} before the parcel left"
+            case "ParcelPacked" | "ParcelUnpacked" if has_left:
+                yield f"{event.type} after the parcel left"
+            case "ParcelPacked" if "StoodDown" in earlier or "PickAccepted" not in earlier:
+                yield "ParcelPacked although the parcel is cancelled or was never on the pick list"
             case _:
                 pass
 

@@ -7,11 +7,13 @@ from enum import StrEnum
 class Role(StrEnum):
     """An access level. Each role includes the previous one.
 
-    `look` views everything except personal data. `operate` also views personal data and makes changes. `administer`
-    also runs bulk operations, changes settings and views the audit log.
+    `look` views everything except personal data. `warehouse` also packs and ships parcels, prints their labels and
+    slips, and counts, receives and transfers stock. `operate` also views all personal data and changes orders.
+    `administer` also runs bulk operations, changes settings and views the audit log.
     """
 
     LOOK = "look"
+    WAREHOUSE = "warehouse"
     OPERATE = "operate"
     ADMINISTER = "administer"
 

@@ -20,8 +20,8 @@ class Route(NamedTuple):
 
 
 def action_routes(
-    path: str, name: str, view: Callable[..., ViewResult], form: Callable[..., Page]
+    path: str, name: str, view: Callable[..., ViewResult], form: Callable[..., Page], role: Role = Role.OPERATE
 ) -> tuple[Route, Route]:
     """Return the routes that show and submit an action's form. `form` takes the action's name first."""
     show = partial(form, name)
-    return Route(path, f"{name}_form", Role.OPERATE, show), Route(path, name, Role.OPERATE, view, "POST", show)
+    return Route(path, f"{name}_form", role, show), Route(path, name, role, view, "POST", show)
