@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 
 from orderwright.application.projections.order_summary import OrderSummary
@@ -39,7 +39,11 @@ class ListedOrder(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StockRow:
-    """One SKU at one warehouse."""
+    """One SKU at one warehouse.
+
+    `transferred` is the net number of units that came from other warehouses. `in_transit` is the part of `incoming`
+    that another warehouse has sent. `known` is false if the SKU was never received, adjusted, counted or expected here.
+    """
 
     warehouse: str
     sku: str
@@ -51,6 +55,24 @@ class StockRow:
     shipped: int
     adjusted: int
     updated_at: datetime
+    transferred: int = 0
+    incoming: int = 0
+    in_transit: int = 0
+    known: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class DeliveryRow:
+    """One SKU of an incoming delivery with `outstanding` units. `origin` is the warehouse that sent a transfer."""
+
+    warehouse: str
+    sku: str
+    delivery: str
+    quantity: int
+    outstanding: int
+    expected_on: date | None
+    origin: str
+    announced_at: datetime
 
 
 class AttentionRow(NamedTuple):
@@ -160,6 +182,15 @@ class ReadModels(Protocol):
         after: tuple[str, str] | None = None,
         limit: int = 1000,
     ) -> list[StockRow]: ...
+    def deliveries(
+        self,
+        *,
+        sku: str | None = None,
+        warehouse: str | None = None,
+        delivery: str | None = None,
+        after: tuple[str, str, str] | None = None,
+        limit: int = 1000,
+    ) -> list[DeliveryRow]: ...
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False
     ) -> list[tuple[str, int, int]]: ...

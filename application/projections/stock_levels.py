@@ -1,16 +1,18 @@
-"""The stock projection, which keeps one row for each SKU in each warehouse, and one row per backorder."""
+"""The stock projection, which keeps one row per SKU and warehouse, per backorder and per delivery."""
 
 from collections.abc import Iterable, MutableMapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from orderwright.application.projections.envelope import EventEnvelope
+from orderwright.application.projections.query_interface import DeliveryRow
 from orderwright.domain import stock
 from orderwright.domain.errors import Poison
 from orderwright.domain.streams import warehouse_and_sku
 
 StockKey = tuple[str, str]
 BackorderKey = tuple[str, str, str]
+DeliveryKey = tuple[str, str, str]
 
 
 @dataclass(slots=True)
@@ -27,17 +29,20 @@ class StockLevel:
     adjusted: int
     position: int
     updated_at: datetime
+    transferred: int = 0
+    known: bool = False
 
 
 @dataclass(slots=True)
 class StockRows:
-    """The stock and backorder rows that a batch affects. A backorder of 0 units is absent or will be deleted.
+    """The rows that a batch affects. A backorder of 0 units and a delivery of None are absent or will be deleted.
 
     Backorder quantities are stored because the events that replace or withdraw a backorder omit its previous quantity.
     """
 
     levels: MutableMapping[StockKey, StockLevel] = field(default_factory=dict)
     queued: MutableMapping[BackorderKey, int] = field(default_factory=dict)
+    deliveries: MutableMapping[DeliveryKey, DeliveryRow | None] = field(default_factory=dict)
 
 
 def stock_key(envelope: EventEnvelope) -> StockKey:
@@ -57,6 +62,13 @@ def backorder_key_of(envelope: EventEnvelope) -> BackorderKey | None:
             return None
 
 
+def delivery_key_of(envelope: EventEnvelope) -> DeliveryKey | None:
+    """Return the key of the incoming delivery that the event may change, if any."""
+    if isinstance(envelope.event, stock.StockExpected | stock.StockReceived | stock.IncomingStockCancelled):
+        return (*stock_key(envelope), envelope.event.delivery)
+    return None
+
+
 def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
     """Apply events to `rows`, which must hold the existing rows that they affect. Return the changed rows."""
     changed = StockRows()
@@ -68,6 +80,10 @@ def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
         backorder_key = backorder_key_of(envelope)
         if backorder_key is None:
             _apply_movement(level, envelope)
+            if delivery_key := delivery_key_of(envelope):
+                before = rows.deliveries.get(delivery_key)
+                if (after := _delivery_after(delivery_key, before, envelope)) != before:
+                    rows.deliveries[delivery_key] = changed.deliveries[delivery_key] = after
         else:
             waiting = envelope.event.quantity if isinstance(envelope.event, stock.StockBackordered) else 0
             level.backordered += waiting - rows.queued.get(backorder_key, 0)
@@ -79,12 +95,6 @@ def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
 
 def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
     match envelope.event:
-        case stock.StockReceived(quantity=quantity):
-            level.on_hand += quantity
-            level.received += quantity
-        case stock.StockAdjusted(quantity=quantity):
-            level.on_hand += quantity
-            level.adjusted += quantity
         case stock.StockAllocated(quantity=quantity):
             level.allocated += quantity
         case stock.AllocationReleased(quantity=quantity):
@@ -93,5 +103,23 @@ def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
             level.allocated -= quantity
             level.on_hand -= quantity
             level.shipped += quantity
+        case event if isinstance(event, stock.BookingEvent):
+            moved = stock.movements(event)
+            level.on_hand += sum(moved.values())
+            level.received += moved.get("received", 0)
+            level.adjusted += moved.get("adjusted", 0)
+            level.transferred += moved.get("transferred", 0)
+            level.known = True
         case _:
             raise Poison(f"{envelope.stream}: {type(envelope.event).__name__} is not a stock event")
+
+
+def _delivery_after(key: DeliveryKey, before: DeliveryRow | None, envelope: EventEnvelope) -> DeliveryRow | None:
+    match envelope.event:
+        case stock.StockExpected() as event if event.outstanding:
+            announced_at = before.announced_at if before else envelope.at
+            return DeliveryRow(*key, event.quantity, event.outstanding, event.expected_on, event.origin, announced_at)
+        case stock.StockReceived(quantity=quantity) if before and before.outstanding > quantity:
+            return replace(before, outstanding=before.outstanding - quantity)
+        case _:
+            return None

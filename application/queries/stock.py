@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, replace
 
-from orderwright.application.projections.query_interface import ReadModelRouter, ReadModels, StockRow
+from orderwright.application.projections.query_interface import DeliveryRow, ReadModelRouter, ReadModels, StockRow
 from orderwright.domain.bundles import Recipe
 from orderwright.domain.id_encoding import decode_id
 
@@ -32,6 +32,23 @@ class StockQuery:
             rows = read(self.models.on_primary())
         else:
             rows = self.models.query(read, models=["stock_levels"], at_least=at_least)
+        return [replace(row, sku=decode_id(row.sku)) for row in rows]
+
+    def deliveries(
+        self,
+        *,
+        sku: str | None = None,
+        warehouse: str | None = None,
+        delivery: str | None = None,
+        after: tuple[str, str, str] | None = None,
+        limit: int = 100_000,
+    ) -> list[DeliveryRow]:
+        """Return the incoming deliveries that follow the cursor `after` (warehouse, SKU, delivery).
+
+        As in `levels`, SKUs are encoded in the arguments and decoded in the rows.
+        """
+        models = self.models.on_primary()
+        rows = models.deliveries(sku=sku, warehouse=warehouse, delivery=delivery, after=after, limit=limit)
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
     def of_components(self, recipe: Recipe, warehouse: str | None = None) -> list[StockRow]:

@@ -31,6 +31,7 @@ _READ_MODELS = (
     "pipeline_counts_v1",
     "stock_levels_v1",
     "stock_backorders_v1",
+    "stock_deliveries_v1",
     "order_articles_v1",
     "order_rates_v1",
     "decisions_v1",

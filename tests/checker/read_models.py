@@ -153,6 +153,8 @@ def _stock_levels(evidence: Evidence, events: list[Event]) -> Findings:
             streams.setdefault(event.subject, []).append(event)
     levels: dict[tuple[Any, ...], Row] = {}
     queue: dict[tuple[Any, ...], Row] = {}
+    deliveries: dict[tuple[Any, ...], Row] = {}
+    has_deliveries = "stock_deliveries_v1" in evidence.tables  # recordings from before migration 0063 do not
     for subject, stream_events in streams.items():
         model, (warehouse, _, sku) = fold_stock(stream_events), subject.partition("+")
         last, backordered = stream_events[-1], sum(model.queue.values())
@@ -166,11 +168,14 @@ def _stock_levels(evidence: Evidence, events: list[Event]) -> Findings:
             "adjusted": model.adjusted,
             "position": last.position,
             "updated_at": _timestamp(last.recorded_at),
-        }
+        } | ({"transferred": model.transferred, "known": model.known} if has_deliveries else {})
+        deliveries.update({(warehouse, sku, name): row for name, row in model.deliveries.items()})
         queue.update({(warehouse, sku, order_id): {"quantity": n} for order_id, n in model.queue.items() if n})
     yield from _compare("stock_levels", _indexed(evidence.rows("stock_levels_v1"), "warehouse", "sku"), levels)
     rows = _indexed(evidence.rows("stock_backorders_v1"), "warehouse", "sku", "order_id")
     yield from _compare("stock_backorders", rows, queue)
+    rows = _indexed(evidence.rows("stock_deliveries_v1"), "warehouse", "sku", "delivery")
+    yield from _compare("stock_deliveries", rows, deliveries)
 
 
 _CHECKS: dict[str, Callable[[Evidence, list[Event]], Findings]] = {

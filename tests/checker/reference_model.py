@@ -585,13 +585,16 @@ class StockModel:
     received: int = 0
     adjusted: int = 0
     shipped: int = 0
+    transferred: int = 0
+    known: bool = False
+    deliveries: dict[str, dict[str, Any]] = field(default_factory=dict)
     allocations: Counter[str] = field(default_factory=Counter)
     queue: dict[str, int] = field(default_factory=dict)
     last: Event | None = None
 
     @property
     def on_hand(self) -> int:
-        return self.received + self.adjusted - self.shipped
+        return self.received + self.adjusted + self.transferred - self.shipped
 
     @property
     def allocated(self) -> int:
@@ -600,9 +603,14 @@ class StockModel:
     def apply(self, event: Event) -> None:
         """Apply an event of the stock stream."""
         data, self.last = event.data, event
+        self.known |= event.type in {"StockReceived", "StockAdjusted", "StockCounted", "StockExpected"}
+        self._apply_to_delivery(event)
         match event.type:
             case "StockReceived":
-                self.received += data["quantity"]
+                self.received += data["quantity"] - data.get("transferred", 0)
+                self.transferred += data.get("transferred", 0)
+            case "StockTransferred":
+                self.transferred -= data["quantity"]
             case "StockAdjusted":
                 self.adjusted += data["quantity"]
             case "StockAllocated":
@@ -616,6 +624,17 @@ class StockModel:
                 self.queue.pop(data["order_id"], None)
             case _:
                 pass
+
+    def _apply_to_delivery(self, event: Event) -> None:
+        data, name = event.data, event.data.get("delivery", "")
+        if event.type == "StockExpected":
+            self.deliveries[name] = {key: data[key] for key in ("quantity", "outstanding", "expected_on", "origin")}
+        elif event.type == "StockReceived" and name in self.deliveries:
+            self.deliveries[name]["outstanding"] -= data["quantity"]
+        if name in self.deliveries and (
+            event.type == "IncomingStockCancelled" or self.deliveries[name]["outstanding"] <= 0
+        ):
+            del self.deliveries[name]
 
 
 def fold_stock(events: Iterable[Event]) -> StockModel:

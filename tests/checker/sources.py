@@ -26,6 +26,7 @@ TABLES = (
     "pipeline_counts_v1",
     "stock_levels_v1",
     "stock_backorders_v1",
+    "stock_deliveries_v1",
     "leases",
     "breakers",
     "breaker_transitions",

@@ -13,6 +13,7 @@ from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.projection import Projection
+from orderwright.application.projections.query_interface import DeliveryRow
 from orderwright.application.projections.stock_levels import StockLevel, StockRows
 from orderwright.application.projections.table import Table
 from orderwright.application.projections.write_batch import SqlRowStore
@@ -83,7 +84,7 @@ class OrderSummaries(Projection):
 
 
 class StockLevels(Projection):
-    """Stock levels and backorders per warehouse and SKU."""
+    """Stock levels, backorders and incoming deliveries per warehouse and SKU."""
 
     name = "stock_levels"
     built_in = True
@@ -95,13 +96,19 @@ class StockLevels(Projection):
         | dict.fromkeys(
             ["on_hand", "allocated", "backordered", "received", "shipped", "adjusted", "position"], "bigint"
         )
-        | {"updated_at": "timestamptz"},
+        | {"updated_at": "timestamptz", "transferred": "bigint", "known": "boolean"},
         key=["warehouse", "sku"],
     )
     backorders = Table(
         "stock_backorders_v1",
         {"warehouse": "text", "sku": "text", "order_id": "text", "quantity": "bigint"},
         key=["warehouse", "sku", "order_id"],
+    )
+    deliveries = Table(
+        "stock_deliveries_v1",
+        {"warehouse": "text", "sku": "text", "delivery": "text", "quantity": "bigint", "outstanding": "bigint"}
+        | {"expected_on": "date", "origin": "text", "announced_at": "timestamptz"},
+        key=["warehouse", "sku", "delivery"],
     )
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
@@ -113,9 +120,12 @@ class StockLevels(Projection):
         if len(cleared) < len(changed.queued):
             waiting = [(*key, quantity) for key, quantity in changed.queued.items() if quantity]
             store.upsert(self.backorders, waiting)
+        if ended := [key for key, row in changed.deliveries.items() if row is None]:
+            store.delete(self.deliveries, ended)
+        if incoming := [row for row in changed.deliveries.values() if row]:
+            store.upsert(self.deliveries, map(attrgetter(*self.deliveries.columns), incoming))
 
-    @staticmethod
-    def _read(store: SqlRowStore, events: Sequence[EventEnvelope]) -> StockRows:
+    def _read(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> StockRows:
         keys = _columns({stock_levels.stock_key(event) for event in events}, "warehouses", "skus")
         levels = [StockLevel(*row) for row in store.execute(_SQL["levels"], keys, binary=True)]
         rows = StockRows(levels={(level.warehouse, level.sku): level for level in levels})
@@ -124,6 +134,9 @@ class StockLevels(Projection):
             arguments = _columns(backorder_keys, "warehouses", "skus", "orders")
             cursor = store.execute(_SQL["queued"], arguments, binary=True)
             rows.queued.update({(row[0], row[1], row[2]): row[3] for row in cursor})
+        if delivery_keys := {key for event in events if (key := stock_levels.delivery_key_of(event))}:
+            for row in store.read(self.deliveries, delivery_keys):
+                rows.deliveries[row[0], row[1], row[2]] = DeliveryRow(*row)
         return rows
 
 

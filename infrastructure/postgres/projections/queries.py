@@ -18,6 +18,7 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import (
     AttentionRow,
     Decision,
+    DeliveryRow,
     ListedOrder,
     OrderFilter,
     Rate,
@@ -113,6 +114,22 @@ class ReadModelQueries:
             "limit": limit,
         }
         return [StockRow(*row) for row in self._rows("stock", arguments)]
+
+    def deliveries(
+        self,
+        *,
+        sku: str | None = None,
+        warehouse: str | None = None,
+        delivery: str | None = None,
+        after: tuple[str, str, str] | None = None,
+        limit: int = 1000,
+    ) -> list[DeliveryRow]:
+        """Return incoming deliveries. `after` is the last (warehouse, SKU, delivery) of the previous page."""
+        cursor = dict(zip(("after_warehouse", "after_sku", "after_delivery"), after or ("", "", ""), strict=True))
+        arguments = {"sku": sku, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
+        with self._connection() as connection:  # not prepared, because the filters determine the best index
+            rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
+            return [DeliveryRow(*row) for row in rows]
 
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False

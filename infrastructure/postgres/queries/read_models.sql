@@ -33,7 +33,7 @@ ON CONFLICT DO NOTHING
 
 -- name: levels
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, l.received, l.shipped, l.adjusted, l.position,
-    l.updated_at
+    l.updated_at, l.transferred, l.known
 FROM unnest(%(warehouses)b::text[], %(skus)b::text[]) AS k(warehouse, sku)
 JOIN stock_levels_v1 l USING (warehouse, sku)
 
@@ -66,11 +66,23 @@ LIMIT %(limit)s
 
 -- name: stock
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, greatest(l.available, 0), l.received, l.shipped,
-    l.adjusted, l.updated_at
+    l.adjusted, l.updated_at, l.transferred, coalesce(d.incoming, 0), coalesce(d.in_transit, 0), l.known
 FROM stock_levels_v1 l
+CROSS JOIN LATERAL (
+    SELECT sum(outstanding)::bigint AS incoming, sum(outstanding) FILTER (WHERE origin <> '')::bigint AS in_transit
+    FROM stock_deliveries_v1 WHERE warehouse = l.warehouse AND sku = l.sku) AS d
 WHERE (%(sku)s::text IS NULL OR l.sku = %(sku)s) AND (%(warehouse)s::text IS NULL OR l.warehouse = %(warehouse)s)
   AND (%(after_warehouse)s::text IS NULL OR (l.warehouse, l.sku) > (%(after_warehouse)s, %(after_sku)s))
 ORDER BY l.warehouse, l.sku
+LIMIT %(limit)s
+
+-- name: deliveries
+SELECT d.warehouse, d.sku, d.delivery, d.quantity, d.outstanding, d.expected_on, d.origin, d.announced_at
+FROM stock_deliveries_v1 d
+WHERE (%(sku)s::text IS NULL OR d.sku = %(sku)s) AND (%(warehouse)s::text IS NULL OR d.warehouse = %(warehouse)s)
+  AND (%(delivery)s::text IS NULL OR d.delivery = %(delivery)s)
+  AND (d.warehouse, d.sku, d.delivery) > (%(after_warehouse)s, %(after_sku)s, %(after_delivery)s)
+ORDER BY d.warehouse, d.sku, d.delivery
 LIMIT %(limit)s
 
 -- name: rates

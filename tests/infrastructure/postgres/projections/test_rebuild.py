@@ -186,6 +186,7 @@ TAMPERINGS = {
     "pipeline_counts_v1": "UPDATE pipeline_counts_v1 SET orders = orders + 1 WHERE stage = 'closed'",
     "stock_levels_v1": "UPDATE stock_levels_v1 SET on_hand = on_hand + 1 WHERE sku = 'mug' AND warehouse = 'berlin'",
     "stock_backorders_v1": "INSERT INTO stock_backorders_v1 VALUES ('berlin', 'mug', 'ghost', 1)",
+    "stock_deliveries_v1": "INSERT INTO stock_deliveries_v1 VALUES ('berlin', 'mug', 'PO-1', 1, 1, NULL, '', now())",
 }
 
 

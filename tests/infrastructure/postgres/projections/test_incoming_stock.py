@@ -1,0 +1,58 @@
+"""Test transfers and incoming deliveries in the stock read model."""
+
+from datetime import date
+
+import pytest
+
+from orderwright.domain import stock as stocks
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.projections import verify
+from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
+from tests.application.projections.histories import START, store_events
+from tests.infrastructure.postgres.projections.helpers import catch_up
+
+NORTH, SOUTH, DAY = "stock-north+mug", "stock-south+mug", date(2026, 2, 1)
+BY = {"by": "cli:test", "at": START}
+
+
+def expected(delivery, quantity, outstanding, origin=""):
+    day = None if origin else DAY
+    return stocks.StockExpected(
+        delivery=delivery, quantity=quantity, outstanding=outstanding, expected_on=day, origin=origin, **BY
+    )
+
+
+@pytest.fixture
+def queries(database):
+    pool = Database(database, size=1)
+    yield ReadModelQueries(pool)
+    pool.close()
+
+
+def test_levels_and_deliveries_follow_transfers_receipts_and_cancellations(database, queries):
+    history = [
+        (SOUTH, stocks.StockReceived(quantity=9, delivery="first", at=START)),
+        (SOUTH, stocks.StockTransferred(quantity=5, delivery="T-1", destination="north", **BY)),
+        (NORTH, expected("T-1", 5, 5, origin="south")),
+        (NORTH, stocks.StockReceived(quantity=2, delivery="T-1", transferred=2, at=START)),
+        *((NORTH, expected(name, 10, 10)) for name in ("PO-1", "PO-2", "PO-3")),
+        (NORTH, stocks.StockReceived(quantity=11, delivery="PO-2", at=START)),
+        (NORTH, stocks.IncomingStockCancelled(delivery="PO-3", quantity=10, lost=False, **BY)),
+        ("stock-north+typo", stocks.StockBackordered(order_id="A1", quantity=1)),
+    ]
+    store_events(database, history)
+    catch_up(database)
+    announced = queries.deliveries(delivery="PO-1")[0].announced_at
+    store_events(database, [(NORTH, expected("PO-1", 20, 20))])
+    catch_up(database)
+
+    assert [(r.on_hand, r.received, r.transferred, r.incoming, r.in_transit, r.known) for r in queries.stock()] == [
+        (13, 11, 2, 23, 3, True),
+        (0, 0, 0, 0, 0, False),
+        (4, 9, -5, 0, 0, True),
+    ]
+    purchase, transfer = queries.deliveries(sku="mug", warehouse="north")
+    assert (purchase.outstanding, purchase.expected_on, purchase.announced_at) == (20, DAY, announced)
+    assert (transfer.quantity, transfer.outstanding, transfer.expected_on, transfer.origin) == (5, 3, None, "south")
+    assert queries.deliveries(after=("north", "mug", "PO-1")) == [transfer]
+    assert verify(database) == []
