@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import UTC
 from pathlib import Path
 from typing import NamedTuple
 
@@ -25,9 +26,16 @@ _FOOTNOTE = re.compile(r"(?!\S+ +\S+ +[+-]?[0-9]+$)[^,;|\t ]+ [^,;|\t]+")  # wor
 _QUANTITY = ("quantity", "qty", "units", "pieces", "pcs")
 _RECEIVED = ("received", "quantity received", "qty received", "received quantity", "received qty", "delivered")
 _ADJUSTED = ("adjustment", "change", "difference", "delta")
+_EXPECTED = ("expected", "ordered", "quantity ordered", "qty ordered", "ordered quantity", "ordered qty")
 _COUNTED = ("count", "counted", "stock", "in stock", "quantity on hand", "qty on hand")
 _WAREHOUSE = Column("warehouse", ("warehouse id", "warehouse code", "location", "site"))
 _SKU = Column("sku", ("variant sku", "product sku", "product code", "item code", "item no", "item number"))
+_NAMED_WAREHOUSE = Column("warehouse", ("warehouse id", "warehouse code"), required=False)  # a location may be a shelf
+DELIVERY = Column("delivery", ("delivery id", "purchase order", "po", "po number", "po no"), required=False)
+DATE = Column(
+    "date", ("expected date", "expected on", "delivery date", "arrival date", "due date", "eta"), required=False
+)
+REASON = Column("reason", required=False)
 _CANCELLATION_COLUMNS = (
     Column("order_id", ("order", "order no", "order number")),
     Column("line", ("line no", "line number", "order line"), required=False, numeric=True),
@@ -51,23 +59,26 @@ class StockRow(NamedTuple):
 
 @dataclass(slots=True)
 class StockTable:
-    """A CSV file with `warehouse`, `sku` and a quantity column.
+    """A CSV file with `warehouse`, `sku` and a quantity column. With `warehouse`, all rows belong to that one.
 
     Iteration collects warnings about skipped rows and a guessed encoding.
     """
 
     path: Path
     column: str
-    extra_columns: Sequence[str] = ()
+    extra_columns: Sequence[Column] = ()
     signed: bool = False
+    expected: bool = False
+    warehouse: str = ""
     warnings: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
         """Yield the rows. If any is invalid, raise `CommandRefused` with its line number before yielding the first."""
         synonyms = _COUNTED if self.column == "on_hand" else _ADJUSTED if self.signed else _RECEIVED
-        quantity = Column(self.column, (*_QUANTITY, *synonyms), numeric=True)
-        extra = [Column(name, required=False) for name in self.extra_columns]
-        table = Table(self.path, (_WAREHOUSE, _SKU, quantity, *extra))
+        quantity = Column(self.column, (*_QUANTITY, *(_EXPECTED if self.expected else synonyms)), numeric=True)
+        table = Table(
+            self.path, (_NAMED_WAREHOUSE if self.warehouse else _WAREHOUSE, _SKU, quantity, *self.extra_columns)
+        )
         yield from table.read(lambda rows: self._parse(table, rows))
         self.warnings[:] = table.warnings
 
@@ -75,6 +86,13 @@ class StockTable:
         count = total = 0
         for location, cells, _ in rows:
             warehouse, sku, quantity = cells["warehouse"], cells["sku"], cells[self.column]
+            if self.warehouse and sku:
+                if warehouse not in {"", self.warehouse}:
+                    raise CommandRefused(
+                        f"this row is for warehouse {warehouse[:32]}, not {self.warehouse}", field=location
+                    )
+                is_label = not warehouse and (_TOTAL.fullmatch(sku) or (not quantity and _FOOTNOTE.fullmatch(sku)))
+                warehouse, sku = (sku, "") if is_label else (self.warehouse, sku)
             if not (warehouse and sku):
                 label, missing = warehouse or sku, "sku" if warehouse else "warehouse"
                 is_total = _TOTAL.fullmatch(label) or (not label and count > 1 and quantity == str(total))
@@ -90,7 +108,7 @@ class StockTable:
             if count and units == total and (_TOTAL.fullmatch(sku) or _TOTAL.fullmatch(warehouse)):
                 raise CommandRefused("this looks like a totals row; remove it", field=location)
             count, total = count + 1, total + units
-            extra = {name: cells[name] for name in self.extra_columns}
+            extra = {column.name: cells[column.name] for column in self.extra_columns}
             yield StockRow(location, warehouse, parse_id(sku, "sku", location), units, extra)
 
 
@@ -140,6 +158,18 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
     if units < 0 and not signed:
         raise CommandRefused(f"{name} must not be negative, but is {units}", field=location)
     return units
+
+
+def parse_day(row: StockRow) -> str:
+    """Return the row's `date` in ISO format, or an empty string. Raise `CommandRefused` if it is invalid or ambiguous."""
+    from orderwright.application.imports.value_parsers import parse_date
+
+    if not (text := row.extra["date"]):
+        return ""
+    if (at := parse_date(text, UTC)) is None:
+        problem = f"the date {text[:30]!r} is invalid or ambiguous; write it as YYYY-MM-DD, such as 2026-11-23"
+        raise CommandRefused(problem, field=row.location)
+    return at.date().isoformat()
 
 
 def parse_id(text: str, name: str, location: str) -> str:

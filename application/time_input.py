@@ -34,6 +34,14 @@ def parse_time(
     raise CommandRefused(f"{text[:40]!a} {problem}", field=field)
 
 
+def parse_time_of_day(text: str, zone: tzinfo, *, field: str | None = None) -> datetime:
+    """Parse like `parse_time`, but refuse a date without a time."""
+    at = parse_time(text, zone, field=field)
+    if len(text.strip()) <= _MAX_DATE_LENGTH and not _AGE.fullmatch(text.strip()):
+        raise CommandRefused(f"{text.strip()} needs a time of day, as in {text.strip()}T06:00", field=field)
+    return at
+
+
 def parse_date(text: str, *, field: str | None = None) -> date:
     """Parse an ISO 8601 date. Raises `CommandRefused`, naming `field`."""
     try:

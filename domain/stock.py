@@ -86,11 +86,12 @@ class StockAdjusted(Event, frozen=True, kw_only=True):
 class StockCounted(Event, frozen=True, kw_only=True):
     """Staff counted `quantity` units at `counted_at`. The event itself does not change the quantity on hand.
 
-    `packed` further units were in packed parcels that the count left out. A `difference` other than 0 was booked by the
-    `StockAdjusted` just before this event.
+    `packed` further units were in packed parcels that the count left out. `packed_included` is None if the operator did
+    not say. A `difference` other than 0 was booked by the `StockAdjusted` just before this event.
     """
 
     quantity: int
+    packed_included: bool | None
     packed: int
     difference: int
     counted_at: datetime
@@ -312,12 +313,8 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
     Raises `CommandRefused` if the current state does not allow the command.
     """
     match command:
-        case Receive(quantity=quantity):
-            if quantity <= 0:
-                raise CommandRefused("must be at least 1", field="quantity")
-            incoming = stock.incoming.get(command.delivery)
-            transferred = min(quantity, incoming.outstanding) if incoming and incoming.origin else 0
-            return [StockReceived(quantity=quantity, delivery=command.delivery, at=command.at, transferred=transferred)]
+        case Receive():
+            return _receive(command, stock)
         case Allocate():
             return _allocate(command, stock)
         case Backorder(order_id=order_id, quantity=quantity):
@@ -351,14 +348,8 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
             return [StockAdjusted(quantity=command.quantity, reason=command.reason, by=command.by, at=command.at)]
         case Expect():
             return _expect(command, stock)
-        case Record(event=event):
-            if isinstance(event, StockTransferred) and event.quantity > max(0, stock.available()):
-                raise CommandRefused(
-                    f"cannot transfer {event.quantity} unit(s): {stock.on_hand} are on hand, of which "
-                    f"{max(0, stock.available())} are not needed for orders",
-                    field="quantity",
-                )
-            return [event]
+        case Record():
+            return _record(command, stock)
         case _:
             assert_never(command)
 
@@ -376,6 +367,25 @@ def evolve(stock: Stock, event: StockEvent) -> Stock:
     return fold([event], stock)
 
 
+def _receive(command: Receive, stock: Stock) -> Sequence[StockEvent]:
+    if command.quantity <= 0:
+        raise CommandRefused("must be at least 1", field="quantity")
+    incoming = stock.incoming.get(command.delivery)
+    transferred = min(command.quantity, incoming.outstanding) if incoming and incoming.origin else 0
+    return [StockReceived(quantity=command.quantity, delivery=command.delivery, at=command.at, transferred=transferred)]
+
+
+def _record(command: Record, stock: Stock) -> Sequence[StockEvent]:
+    event, free = command.event, max(0, stock.available())
+    if isinstance(event, StockTransferred) and event.quantity > free:
+        raise CommandRefused(
+            f"cannot transfer {event.quantity} unit(s): {stock.on_hand} are on hand, and {free} of them are not needed "
+            "for orders",
+            field="quantity",
+        )
+    return [event]
+
+
 def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
     if command.fulfillment_id in stock.allocations and not command.additional:
         return []
@@ -388,6 +398,8 @@ def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
 
 def _expect(command: Expect, stock: Stock) -> Sequence[StockEvent]:
     before, outstanding = stock.incoming.get(command.delivery), max(0, command.quantity - command.received)
+    if before and command.origin:
+        raise CommandRefused(f"{command.delivery} is already expected; give the transfer a new ID", field="delivery")
     if before and before.origin and command.quantity != before.quantity:
         raise CommandRefused(
             f"delivery {command.delivery} is a transfer of {before.quantity} unit(s) from {before.origin}, so only its "
@@ -492,6 +504,8 @@ class Ledger:
                 entry, position = self._backorders.get(order_id), self._positions.get(order_id, 0)
             case StockAllocated() | AllocationReleased() | StockShipped():
                 entry = self._allocations.get(event.fulfillment_id)
+            case _:
+                pass  # only the totals and the incoming deliveries change
         totals = self._on_hand, self._allocated, self._backordered
         self._proposed.append(_UndoRecord(event, *totals, self._incoming, entry, position))
         self.apply(event)
@@ -510,6 +524,8 @@ class Ledger:
                     self._allocations.pop(change.event.fulfillment_id, None)
                 else:
                     self._allocations[change.event.fulfillment_id] = change.entry
+            case _:
+                pass
 
     def settle(self) -> int:
         """Mark all proposed events as committed and return their number."""

@@ -10,9 +10,10 @@ from msgspec import Meta, Struct, convert, structs, to_builtins
 from orderwright.application.api.context import Context
 from orderwright.application.api.operation import MAX_INTEGER, Id, Number, Operation
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands.command import Command, StockBatchCommand, StockCommand
+from orderwright.application.commands.command import Command
 from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
+from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.commands.validation import Lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.editing import NewLine, Swap
@@ -137,9 +138,10 @@ def command_arguments(command: Command) -> dict[str, Any]:
 def _check_warehouses(command: Command, configured: Sequence[str]) -> None:
     """Refuse to add stock at a warehouse that cannot ship. Stock that is already there can be written off."""
     for part in command.parts() if isinstance(command, StockBatchCommand) else [command]:
-        if configured and isinstance(part, StockCommand) and part.quantity > 0 and part.warehouse not in configured:
+        warehouse = part.stocked_warehouse() if isinstance(part, StockCommand) else None
+        if configured and warehouse and warehouse not in configured:
             raise CommandRefused(
-                f"{part.warehouse!r} is not in the `warehouses` setting ({', '.join(configured)}), so no "
+                f"{warehouse!r} is not in the `warehouses` setting ({', '.join(configured)}), so no "
                 "order could ship from that warehouse; correct the ID or add the warehouse to the setting",
                 field="warehouse",
             )

@@ -12,6 +12,7 @@ from orderwright.application.api import (
     returns,
     shipping,
     stock,
+    stock_changes,
     submission,
 )
 
@@ -30,6 +31,7 @@ _TABLE = (
     *dead_letters.OPERATIONS,
     *custom_steps.COMMANDS,
     *bundles.OPERATIONS,
+    *stock_changes.COMMANDS,
 )
 
 OPERATIONS = {operation.name: operation for operation in _TABLE}

@@ -1,21 +1,20 @@
-"""Base classes for commands that change orders or stock. To add a command, subclass one of them."""
+"""The base class of commands that change orders. To add a command, subclass it."""
 
-import re
 from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any, ClassVar, TypeVar
 
 from msgspec.structs import replace
 
 from orderwright.application.commands.result import Effect, Status
+from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
+from orderwright.application.commands.stock_command import check_warehouse as check_warehouse  # noqa: PLC0414
 from orderwright.application.commands.validation import Lines
 from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import id_encoding
-from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import Recipe, as_ordered, component_units, require_within
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
@@ -147,47 +146,7 @@ class OrderCommand(ABC):
         return False
 
 
-@dataclass(frozen=True)
-class StockCommand(ABC):
-    """A request to change the stock of one SKU at one warehouse. Invalid input raises `CommandRefused`."""
-
-    operation: ClassVar[str]
-    records: ClassVar[type[Any]]
-
-    warehouse: str
-    sku: str
-    quantity: int
-
-    def __post_init__(self) -> None:
-        check_warehouse(self.warehouse)
-        if type(self.quantity) is not int:
-            raise CommandRefused(f"must be a whole number, not {self.quantity!r}", field="quantity")
-        object.__setattr__(self, "sku", id_encoding.validate_id(self.sku, "sku"))
-
-    def idempotency_key(self, key: str, /) -> str:
-        """Return the key that detects duplicates of this command, given the key that the caller passed."""
-        return key
-
-    @abstractmethod
-    def to_domain(self, actor: str, now: datetime, /) -> stocks.StockCommand:
-        """Return the command for the stock aggregate."""
-
-
-class StockBatchCommand(ABC):
-    """A request to add stock of several SKUs atomically."""
-
-    @abstractmethod
-    def parts(self) -> Sequence[StockCommand]:
-        """Return one command per warehouse and SKU. Each is deduplicated separately."""
-
-
 Command = OrderCommand | StockCommand | StockBatchCommand
-
-
-def check_warehouse(warehouse: str, field: str = "warehouse") -> None:
-    """Reject a warehouse ID that cannot be part of a stream name."""
-    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.]{0,31}", warehouse):
-        raise CommandRefused("must be 1 to 32 letters, digits, dots and underscores", field=field)
 
 
 def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:

@@ -7,7 +7,7 @@ notifies the workers.
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 from uuid import uuid4
 
@@ -18,8 +18,6 @@ from orderwright.application.commands.command import (
     Command,
     CommandContext,
     OrderCommand,
-    StockBatchCommand,
-    StockCommand,
     Transition,
 )
 from orderwright.application.commands.event_writer import append, requests_for
@@ -27,14 +25,13 @@ from orderwright.application.commands.key_spellings import stored_spellings
 from orderwright.application.commands.result import (
     CommandResult,
     Effect,
-    EffectChanged,
     KeyConflict,
     Status,
-    StockChange,
     TooLate,
+    require_effect,
 )
-from orderwright.application.commands.stock import AdjustStock, ReceiveStock
-from orderwright.application.commands.stock_changes import Booking, StockAddition, StockLoss, at_other_warehouses
+from orderwright.application.commands.stock_changes import at_other_warehouses
+from orderwright.application.commands.stock_handler import StockHandler, stock_changes
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
@@ -45,18 +42,14 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, StockTransaction
 from orderwright.domain import process as processes
-from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
-from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere, require_placed
 from orderwright.domain.process.warehouse_selection import Warehouse
-from orderwright.domain.streams import warehouse_and_sku
 
 MAX_ATTEMPTS = 10
-
-_StockParts = Mapping[str, tuple[StockCommand, Meta]]  # by stream
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
 
 
@@ -83,12 +76,18 @@ class CommandHandler:
         def attempt() -> CommandResult:
             if isinstance(command, OrderCommand):
                 return self._on_order(command, key, _meta(command, key, actor), expect, dry_run=dry_run)
-            return self._on_stock(command, key, actor, expect, dry_run=dry_run)
+            result, appended = self.stock_handler(actor=actor, key=key, dry_run=dry_run).execute(command, expect)
+            if appended:
+                self._wake_workers(appended)
+            return result
 
         for _ in range(MAX_ATTEMPTS - 1):
             with suppress(VersionConflict):
                 return attempt()
         return attempt()
+
+    def stock_handler(self, *, actor: str, key: str, dry_run: bool) -> StockHandler:
+        return StockHandler(self.store, self.policy, self.warehouses, actor, key, dry_run)
 
     def load_order(self, order_id: str) -> LoadedOrder:
         """Load an order by its encoded ID. Raises `CommandRefused` if it does not exist."""
@@ -165,7 +164,7 @@ class CommandHandler:
                 refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
             waiting = _waiting_orders(context.stock, others) if others else []
             result = _order_result(command, change, waiting, context)
-            _require_effect(result.effect, expect)
+            require_effect(result.effect, expect)
             if context.dry_run or not change.events:
                 return result
             audit = next((kind.__name__ for kind in command.records if change.find(kind)), result.events[0])
@@ -182,65 +181,6 @@ class CommandHandler:
         skus = skus | {part.sku for sku in skus for part in context.recipes.get(sku, ())}
         return [processes.stock_stream(warehouse, sku) for sku in skus for warehouse in self.warehouses]
 
-    def _on_stock(
-        self, command: StockCommand | StockBatchCommand, key: str, actor: str, expect: Effect | None, *, dry_run: bool
-    ) -> CommandResult:
-        parts = {
-            processes.stock_stream(part.warehouse, encode_id(part.sku)): (part, _meta(part, key, actor))
-            for part in (command.parts() if isinstance(command, StockBatchCommand) else [command])
-        }
-        notice = "the reason of the first request is kept" if isinstance(command, AdjustStock) else ""
-        if not (missing := self._not_booked(parts, key)):
-            return CommandResult(status=Status.DUPLICATE, notice=notice)
-        for part, _ in missing.values():
-            if part.quantity > 0 and self.policy.setup_of(part.warehouse).untracked:
-                raise CommandRefused(
-                    f"the stock of {part.warehouse} is not tracked; add the SKU to its `skus` in the `warehouses` "
-                    "setting instead",
-                    field="warehouse",
-                )
-        delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
-        try:
-            booking = self._change_stock(missing, delay, expect, dry_run=dry_run)
-        except CommandRefused:
-            if not self._not_booked(missing, key):  # a concurrent call with this key took the units
-                return CommandResult(status=Status.DUPLICATE, notice=notice)
-            raise
-        if not booking.requests:
-            return CommandResult(status=Status.NO_CHANGE)
-        if not dry_run:
-            self._wake_workers(booking.requests)
-        return _stock_result(booking)
-
-    def _change_stock(self, parts: _StockParts, delay: timedelta, expect: Effect | None, *, dry_run: bool) -> Booking:
-        def check(booking: Booking) -> None:
-            _require_effect(_stock_result(booking).effect, expect)
-
-        now = self.now()
-        changes = {stream: (part.to_domain(meta.actor, now), meta) for stream, (part, meta) in parts.items()}
-        match list(changes.items()):
-            case [(stream, (stocks.Adjust() as loss, meta))] if loss.quantity < 0:
-                cache = self._read_stock([stream], dry_run=dry_run)
-                return StockLoss(self.store, self.policy, stream, loss).book(cache, meta, check, dry_run=dry_run)
-            case _:
-                return StockAddition(self.store, self.warehouses, changes, delay).book(check, dry_run=dry_run)
-
-    def _not_booked(self, parts: _StockParts, key: str) -> _StockParts:
-        """Return the stock changes that are not yet recorded. Raises `KeyConflict` if a recorded quantity differs."""
-        booked: dict[str, int] = {}
-        for spelling in stored_spellings(key):
-            ids = {stream: command_id(part, spelling) for stream, (part, _) in parts.items()}
-            booked.update(self.store.stock.booked_quantities(ids))
-        for stream, (part, _) in parts.items():
-            if booked.get(stream, part.quantity) != part.quantity:
-                raise KeyConflict(
-                    f"{part.sku} at {part.warehouse} was booked with {booked[stream]} units before under this "
-                    f"delivery ID or key, not {part.quantity}. Nothing was changed; book only the difference under "
-                    "a new delivery ID or idempotency key",
-                    field="quantity",
-                )
-        return {stream: part for stream, part in parts.items() if stream not in booked}
-
     def _read_stock(self, streams: Sequence[str], *, dry_run: bool) -> StockCache:
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
         cache.read(streams)
@@ -251,21 +191,9 @@ class CommandHandler:
         self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
 
 
-def _meta(command: OrderCommand | StockCommand, key: str, actor: str) -> Meta:
+def _meta(command: OrderCommand, key: str, actor: str) -> Meta:
     identity = command_id(command, key)
-    audit = command.records.__name__ if isinstance(command, StockCommand) else ""
-    return Meta(command_id=identity, causation_id=identity, actor=actor, audit=audit)
-
-
-def _require_effect(effect: Effect, expected: Effect | None) -> None:
-    if expected is not None and effect != expected:
-        raise EffectChanged
-
-
-def _stock_result(booking: Booking) -> CommandResult:
-    events = [event for request in booking.requests for event in request.events]
-    effect = Effect(stock=_stock_changes(events), other_orders=tuple(sorted(map(decode_id, booking.orders))))
-    return CommandResult(status=Status.APPLIED, effect=effect, events=_names(events))
+    return Meta(command_id=identity, causation_id=identity, actor=actor)
 
 
 def _waiting_orders(book: StockBook, other_warehouses: Mapping[str, Sequence[str]]) -> list[str]:
@@ -295,7 +223,7 @@ def _order_result(
     status, effect = command.status(change), Effect()
     if status is Status.APPLIED:
         other_orders = tuple(sorted(map(decode_id, replanned)))
-        effect = replace(command.effect(change), stock=_stock_changes(change.events), other_orders=other_orders)
+        effect = replace(command.effect(change), stock=stock_changes(change.events), other_orders=other_orders)
     stored = [event for _, event in change.events] or [e for kind in command.records for e in context.recorded(kind)]
     return CommandResult(
         status=status,
@@ -324,23 +252,11 @@ def _names(events: Iterable[tuple[str, Any]]) -> tuple[str, ...]:
     return tuple(type(event).__name__ for _, event in events)
 
 
-def _stock_changes(events: Iterable[tuple[str, Any]]) -> tuple[StockChange, ...]:
-    changes = []
-    for stream, event in events:
-        if isinstance(event, stocks.StockReceived | stocks.StockAdjusted):
-            warehouse, sku = warehouse_and_sku(stream)
-            changes.append(StockChange(warehouse, decode_id(sku), event.quantity))
-    return tuple(changes)
-
-
-def command_id(command: OrderCommand | StockCommand, key: str) -> str:
-    """Scope a key to the operation and to the order or stock. Without a key the ID is random."""
-    if isinstance(command, OrderCommand):
-        if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:
-            raise CommandRefused(f"must be at most {MAX_KEY_BYTES} bytes, without NUL characters", field="key")
-        return f"{command.operation}:{encode_id(command.order_id)}:{key or uuid4()}"
-    key = validate_id(command.idempotency_key(key) or str(uuid4()))
-    return f"{command.operation}:{encode_id(key)}:{command.warehouse}:{encode_id(command.sku)}"
+def command_id(command: OrderCommand, key: str) -> str:
+    """Scope a key to the operation and to the order. Without a key the ID is random."""
+    if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:
+        raise CommandRefused(f"must be at most {MAX_KEY_BYTES} bytes, without NUL characters", field="key")
+    return f"{command.operation}:{encode_id(command.order_id)}:{key or uuid4()}"
 
 
 def find_earlier(command: OrderCommand, key: str, history: Sequence[RecordedEvent]) -> Transition | None:

@@ -1,6 +1,7 @@
 """The result of a command: its status and its effect on money and goods."""
 
 from dataclasses import dataclass, field
+from datetime import date
 from enum import StrEnum
 
 from orderwright.domain.errors import CommandRefused
@@ -40,11 +41,39 @@ class TooLate(CommandRefused):
 
 @dataclass(frozen=True, slots=True)
 class StockChange:
-    """Units added to (positive) or written off from (negative) the stock on hand."""
+    """Units added to (positive) or removed from (negative) the stock on hand.
+
+    `destination` is set if the units leave in a transfer, or return from a cancelled one.
+    """
 
     warehouse: str
     sku: str
     quantity: int
+    destination: str = ""
+
+    def __str__(self) -> str:
+        units = f"{abs(self.quantity)} x {self.sku}"
+        if not self.destination:
+            return f"{'add' if self.quantity > 0 else 'write off'} {units} at {self.warehouse}"
+        if self.quantity > 0:
+            return f"take back {units} at {self.warehouse}"
+        return f"transfer {units} from {self.warehouse} to {self.destination}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IncomingChange:
+    """The units of an inbound delivery that are still expected after a command."""
+
+    warehouse: str
+    sku: str
+    delivery: str
+    outstanding: int
+    expected_on: date | None
+
+    def __str__(self) -> str:
+        units = f"{self.outstanding} x" if self.outstanding else "no more"
+        day = f" on {self.expected_on}" if self.expected_on else ""
+        return f"expect {units} {self.sku} at {self.warehouse}{day} in delivery {self.delivery}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,6 +137,7 @@ class Effect:
     """The parcels from which an edit removes units."""
     revision: int | None = None
     """The revision of the order on which an edit is based."""
+    incoming: tuple[IncomingChange, ...] = ()
 
     def __str__(self) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
@@ -134,17 +164,23 @@ class Effect:
         parts += [text.format(format_money(amount)) for text, amount in amounts.items() if amount]
         if self.replacement_id:
             parts.append(f"create order {self.replacement_id} free of charge")
-        for change in self.stock[:SUMMARY_LINES]:
-            verb = "add" if change.quantity > 0 else "write off"
-            parts.append(f"{verb} {abs(change.quantity)} x {change.sku} at {change.warehouse}")
-        if rest := self.stock[SUMMARY_LINES:]:
-            total = sum(change.quantity for change in rest)
-            parts.append(f"{'add' if total > 0 else 'write off'} {abs(total)} unit(s) of {len(rest)} more SKU(s)")
+        parts += self._stock_parts()
         if count := len(self.other_orders):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")
         if self.unbilled:
             parts.append("cancelled or duplicate units not charged")
         return ", ".join(parts)
+
+    def _stock_parts(self) -> list[str]:
+        parts = [str(change) for change in self.stock[:SUMMARY_LINES]]
+        if rest := self.stock[SUMMARY_LINES:]:
+            total = sum(change.quantity for change in rest)
+            verb = "add" if total > 0 else "transfer" if all(change.destination for change in rest) else "write off"
+            parts.append(f"{verb} {abs(total)} unit(s) of {len(rest)} more SKU(s)")
+        parts += [str(change) for change in self.incoming[:SUMMARY_LINES]]
+        if more := self.incoming[SUMMARY_LINES:]:
+            parts.append(f"expect {sum(change.outstanding for change in more)} unit(s) of {len(more)} more SKU(s)")
+        return parts
 
     def _edit_parts(self, removed: list[str], total: Money) -> list[str]:
         parts = [f"remove {text}" for text in removed]
@@ -181,3 +217,9 @@ class CommandResult:
 
     def __bool__(self) -> bool:
         return self.applied
+
+
+def require_effect(effect: Effect, expected: Effect | None) -> None:
+    """Raise `EffectChanged` if the caller expects another effect."""
+    if expected is not None and effect != expected:
+        raise EffectChanged

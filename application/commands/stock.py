@@ -1,12 +1,19 @@
-"""Commands that record incoming stock or correct stock levels."""
+"""Commands that record received stock or correct stock levels."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from itertools import islice
+from typing import Self
 
-from orderwright.application.commands.command import StockBatchCommand, StockCommand, check_warehouse
+from orderwright.application.commands.stock_command import (
+    StockBatchCommand,
+    StockCommand,
+    StockContext,
+    StockPlan,
+    StockQuantityCommand,
+    check_warehouse,
+)
 from orderwright.application.commands.validation import positive
 from orderwright.application.submission import parse_note
 from orderwright.domain import id_encoding
@@ -28,10 +35,12 @@ class ReceiveDelivery(StockBatchCommand):
     Args:
         delivery: The delivery's ID, which is the idempotency key.
         items: Up to 10,000 `(warehouse, sku, quantity)` rows. Rows of the same warehouse and SKU are summed.
+        part: Identifies a further partial delivery under the same ID. See `ReceiveStock`.
     """
 
     delivery: str
     items: Iterable[tuple[str, str, int]]
+    part: str = ""
 
     def __post_init__(self) -> None:
         id_encoding.validate_id(self.delivery, "delivery")
@@ -57,41 +66,62 @@ class ReceiveDelivery(StockBatchCommand):
         object.__setattr__(self, "items", tuple((*key, quantity) for key, quantity in totals.items()))
 
     def parts(self) -> Sequence[StockCommand]:
-        return [ReceiveStock(*item, delivery=self.delivery) for item in self.items]
+        return [ReceiveStock(*item, delivery=self.delivery, part=self.part) for item in self.items]
 
 
 @dataclass(frozen=True, kw_only=True)
-class ReceiveStock(StockCommand):
+class ReceiveStock(StockQuantityCommand):
     """Add units of one SKU from a supplier's delivery to the stock.
 
     Workers then allocate the units to backordered orders. They do so immediately, unless the `consolidation_window_s`
-    setting specifies a delay.
+    setting specifies a delay. The units reduce those that are expected or in transit under the same delivery ID.
 
     Args:
         warehouse: The warehouse ID.
         sku: The product's SKU.
         quantity: The number of units received.
         delivery: The delivery's ID. It is the idempotency key for this warehouse and SKU.
+        part: Identifies a further partial delivery under the same ID, such as the number of its delivery note.
     """
 
     operation = "receive"
     records = stocks.StockReceived
 
     delivery: str
+    part: str = ""
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        id_encoding.validate_id(self.delivery, "delivery")
+        object.__setattr__(self, "delivery", id_encoding.validate_id(self.delivery, "delivery"))
+        object.__setattr__(self, "part", self.part and id_encoding.validate_id(self.part, "part"))
 
     def idempotency_key(self, _key: str) -> str:
         return self.delivery
 
-    def to_domain(self, _actor: str, now: datetime) -> stocks.StockCommand:
-        return stocks.Receive(quantity=self.quantity, delivery=self.delivery, at=now)
+    def key_scope(self) -> str:
+        return self.part
+
+    @classmethod
+    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+        return [
+            StockPlan(
+                [(item.stream(), stocks.Receive(quantity=item.quantity, delivery=item.delivery, at=context.now))],
+                _unexpected_units(item, context),
+            )
+            for item in commands
+        ]
+
+    def conflict(self, earlier: stocks.StockReceived) -> str:
+        if earlier.quantity == self.quantity:
+            return ""
+        return (
+            f"was booked with {earlier.quantity} units before under this delivery ID, not {self.quantity}. Nothing was "
+            "changed; if more units have arrived, book only those, with a new `part` or delivery ID"
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
-class AdjustStock(StockCommand):
+class AdjustStock(StockQuantityCommand):
     """Correct the stock on hand: add units that were found, or write off lost units with a negative quantity.
 
     If too few units remain for all orders, the orders that have progressed least lose their allocated stock first.
@@ -106,6 +136,7 @@ class AdjustStock(StockCommand):
 
     operation = "adjust"
     records = stocks.StockAdjusted
+    explanations = ("reason",)
 
     reason: str
 
@@ -115,5 +146,29 @@ class AdjustStock(StockCommand):
             raise CommandRefused("a reason is required for a stock adjustment", field="reason")
         object.__setattr__(self, "reason", parse_note(self.reason.strip(), "reason"))
 
-    def to_domain(self, actor: str, now: datetime) -> stocks.StockCommand:
-        return stocks.Adjust(quantity=self.quantity, reason=self.reason, by=actor, at=now)
+    @classmethod
+    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+        by, at = context.actor, context.now
+        return [
+            StockPlan([(item.stream(), stocks.Adjust(quantity=item.quantity, reason=item.reason, by=by, at=at))])
+            for item in commands
+        ]
+
+    def conflict(self, earlier: stocks.StockAdjusted) -> str:
+        if earlier.quantity == self.quantity:
+            return ""
+        return (
+            f"was booked with {earlier.quantity} units before under this key, not {self.quantity}. Nothing was "
+            "changed; book only the difference under a new idempotency key"
+        )
+
+
+def _unexpected_units(receipt: ReceiveStock, context: StockContext) -> str:
+    """Name a surplus, or another warehouse that expects the delivery instead."""
+    if incoming := context.stock[receipt.stream()].incoming.get(receipt.delivery):
+        if (surplus := receipt.quantity - incoming.outstanding) <= 0:
+            return ""
+        recount = f", so count it at {incoming.origin}" if incoming.origin else ""
+        return f"{surplus} x {receipt.sku} arrived beyond the expected units{recount}"
+    others = [name for name in context.warehouses if receipt.delivery in context.stock[receipt.stream(name)].incoming]
+    return f"{receipt.sku} of delivery {receipt.delivery} is still expected at {others[0]}" if others else ""

@@ -3,25 +3,28 @@
 Workers never see a partial update. A write-off also updates the orders to which the stock was allocated.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from msgspec.structs import replace
 
 from orderwright.application.bundles.stock import refuse_bundle_stock
 from orderwright.application.commands.command import Transition
 from orderwright.application.commands.event_writer import append, request_for
+from orderwright.application.commands.result import IncomingChange
+from orderwright.application.commands.stock_command import StockPlan
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.bundles import BundleStore
-from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.ports.store import AppendRequest, Meta, Transaction
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.steps import Context
 from orderwright.domain.process.steps import stock_losses as losses
@@ -37,27 +40,30 @@ class Booking(NamedTuple):
 
     requests: Sequence[AppendRequest]
     orders: Sequence[str]
+    notices: Sequence[str] = ()
+    incoming: Sequence[IncomingChange] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class StockAddition:
-    """One attempt to store `changes`, which are keyed by stream. Backordered orders get the stock after `delay`."""
+    """One attempt to store changes that take no units from orders. Backordered orders get the stock after `delay`."""
 
     store: TransactionalStore
     warehouses: Sequence[str]
-    changes: Mapping[str, tuple[stocks.StockCommand, Meta]]
+    plans: Sequence[tuple[StockPlan, Meta]]
     delay: timedelta
 
-    def book(self, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
-        """Append one request per SKU, each with its own command ID. Any error, even from `check`, rolls all back."""
-        streams = {name for stream in self.changes for name in (stream, *at_other_warehouses(stream, self.warehouses))}
-        cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
-        cache.read(streams)
-        if dry_run:
+    def book(self, cache: StockCache, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
+        """Append one request per plan, each with its own command ID. Any error, even from `check`, rolls all back."""
+        changed = {stream for plan, _ in self.plans for stream, _ in plan.changes}
+        streams = {name for stream in changed for name in (stream, *at_other_warehouses(stream, self.warehouses))}
+        cache.read([stream for stream in streams if stream not in cache])
+        if dry_run or not streams:
             return self._decide(cache.book(streams), streams, self.store.bundles)
         with self.store.transaction() as transaction:
-            command_locks = [f"command {meta.command_id}" for _, meta in self.changes.values()]
-            booking = self._decide(cache.locked_book(transaction, streams, command_locks), streams, transaction.bundles)
+            book = cache.locked_book(transaction, streams, [f"command {meta.command_id}" for _, meta in self.plans])
+            _require_current(transaction, book, [plan for plan, _ in self.plans])
+            booking = self._decide(book, streams, transaction.bundles)
             check(booking)
             if booking.requests:
                 append(transaction, booking.requests)
@@ -70,20 +76,75 @@ class StockAddition:
         """Give new units to the orders waiting at their warehouse first, then to those waiting at others."""
         mark, requests = book.savepoint(), []
         elsewhere: list[str] = []
-        for stream, (change, meta) in self.changes.items():
-            if events := stocks.decide(change, book[stream]):
-                expected = {stream: book.version(stream)}
-                stored = [(stream, event) for event in events]
-                requests.append(AppendRequest(lock=stream, expected=expected, events=stored, meta=meta))
-                # Do not postpone an order that the existing stock already covers, or it could wait forever.
-                covered = book[stream].available() if self.delay else 0
-                book.apply(stream, events)
-                elsewhere += backordered_elsewhere(book, stream, at_other_warehouses(stream, self.warehouses), covered)
+        incoming: list[IncomingChange] = []
+        for plan, meta in self.plans:
+            before = {stream: book[stream] for stream, _ in plan.changes}
+            expected = {stream: book.version(stream) for stream in before}
+            if not (events := self._apply(plan, book)):
+                continue
+            requests.append(AppendRequest(lock=events[0][0], expected=expected, events=events, meta=meta))
+            for stream, old in before.items():
+                incoming += _incoming_changes(stream, old, book[stream])
+                if book[stream].on_hand > old.on_hand:
+                    # Do not postpone an order that the existing stock already covers, or it could wait forever.
+                    others, covered = at_other_warehouses(stream, self.warehouses), old.available() if self.delay else 0
+                    elsewhere += backordered_elsewhere(book, stream, others, covered)
         refuse_bundle_stock(bundles, book, streams, [event for request in requests for event in request.events])
         orders = list(dict.fromkeys([*book.newly_fillable_orders(mark), *elsewhere]))
         if orders and not self.delay:
             requests[-1] = replace(requests[-1], due_now=orders)
-        return Booking(requests, orders)
+        return Booking(requests, orders, [plan.notice for plan, _ in self.plans], incoming)
+
+    def _apply(self, plan: StockPlan, book: StockBook) -> list[tuple[str, stocks.StockEvent]]:
+        try:
+            return _apply(plan, book)
+        except CommandRefused as error:
+            if len(self.plans) == 1:
+                raise
+            warehouse, sku = warehouse_and_sku(plan.changes[0][0])
+            raise CommandRefused(error.reason, field=f"{decode_id(sku)} at {warehouse}") from None
+
+
+def needs_orders(plan: StockPlan, book: StockBook) -> bool:
+    """Return whether the plan is a write-off that takes units from parcels, or that may have missed packed ones."""
+    match plan.changes:
+        case [(stream, stocks.Adjust(quantity=quantity)), *_] if quantity < 0:
+            stock = book[stream]
+            return -quantity > stock.unallocated() or any(
+                name not in plan.counted_parcels for name in stock.allocations
+            )
+        case _:
+            return False
+
+
+def _apply(plan: StockPlan, book: StockBook) -> list[tuple[str, stocks.StockEvent]]:
+    events = []
+    for stream, change in plan.changes:
+        decided = stocks.decide(change, book[stream])
+        book.apply(stream, decided)
+        events += [(stream, event) for event in decided]
+    return events
+
+
+def _require_current(transaction: Transaction, book: StockBook, plans: Iterable[StockPlan]) -> None:
+    """Raise `VersionConflict` if someone has received, counted or corrected the stock since the plans were made."""
+    versions = {stream: version for plan in plans for stream, version in plan.based_on.items() if plan.changes}
+    changed = {stream: version for stream, version in versions.items() if version != book.version(stream)}
+    for row in transaction.read(changed) if changed else ():
+        if isinstance(row.event, stocks.BookingEvent):
+            raise VersionConflict(row.stream, expected=changed[row.stream], current=row.version)
+
+
+def _incoming_changes(stream: str, before: stocks.Stock, after: stocks.Stock) -> Iterator[IncomingChange]:
+    if before.incoming is after.incoming:
+        return
+    warehouse, sku = warehouse_and_sku(stream)
+    for name in sorted({*before.incoming, *after.incoming}):
+        if (now := after.incoming.get(name)) != before.incoming.get(name):
+            outstanding, day = (now.outstanding, now.expected_on) if now else (0, None)
+            yield IncomingChange(
+                warehouse=warehouse, sku=decode_id(sku), delivery=name, outstanding=outstanding, expected_on=day
+            )
 
 
 def at_other_warehouses(stream: str, warehouses: Sequence[str]) -> list[str]:
@@ -103,13 +164,14 @@ class _LossPlan(NamedTuple):
 
 
 class StockLoss:
-    """One attempt to store a negative stock adjustment."""
+    """One attempt to store a plan that starts with a negative stock adjustment."""
 
-    def __init__(self, store: TransactionalStore, policy: Policy, stream: str, adjust: stocks.Adjust) -> None:
+    def __init__(self, store: TransactionalStore, policy: Policy, plan: StockPlan) -> None:
         self._store = store
         self._policy = policy
-        self._stream = stream
-        self._adjust = adjust
+        self._change = plan
+        self._stream, adjust = plan.changes[0]
+        self._adjust = cast("stocks.Adjust", adjust)
         self._views: dict[str, OrderView] = {}
 
     def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
@@ -121,10 +183,11 @@ class StockLoss:
             cache.read(streams)
         with self._store.transaction() as transaction:
             book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
+            _require_current(transaction, book, [self._change])
             plan = self._plan(book[self._stream])
             if not set(_order_ids(plan.parcels())) <= set(locked) or not set(self._streams(plan)) <= set(streams):
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
-            booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost))
+            booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost), [self._change.notice])
             check(booking)
             if not dry_run:
                 append(transaction, booking.requests)
@@ -145,7 +208,8 @@ class StockLoss:
                 f"this stock reduction affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments",
                 field="quantity",
             )
-        return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, progress, lost))
+        uncounted = {name: state for name, state in progress.items() if name not in self._change.counted_parcels}
+        return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, uncounted, lost))
 
     def _streams(self, plan: _LossPlan) -> list[str]:
         """Return the stream of the loss, and those of the other components of the bundles that become incomplete."""
@@ -168,8 +232,7 @@ class StockLoss:
             by_order.setdefault(split_fulfillment_id(name)[0], []).append(name)
         requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
-        events = [(self._stream, event) for event in stocks.decide(self._adjust, book[self._stream])]
-        book.apply(self._stream, [event for _, event in events])
+        events = _apply(self._change, book)
         waiting = book.newly_fillable_orders(0) if len(self._streams(plan)) > 1 else ()  # for the released components
         stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta, due_now=waiting)
         return [*(request for request in requests if request.events), stock]

@@ -29,6 +29,11 @@ def positive(value: int, field: str) -> int:
     return value
 
 
+def not_negative(value: int, field: str) -> None:
+    if value < 0:
+        raise CommandRefused(f"must not be negative, but is {value}", field=field)
+
+
 def required_note(text: str, field: str = "note") -> str:
     """Require a reason, and check it like any note."""
     if not text.strip():

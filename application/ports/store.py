@@ -205,8 +205,20 @@ class StockStore(Protocol):
         """Return a limited number of events per stream after the given versions. Streams with none are omitted."""
         ...
 
-    def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
-        """Given a command ID per stream, return the quantity that it booked there. Unused IDs are omitted."""
+    def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
+        """Given (stream, command ID) pairs, return each command's last event in that stream. Unused IDs are omitted."""
+        ...
+
+    def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
+        """Return the version that each stream had just before the given time."""
+        ...
+
+    def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
+        """Return the units received per (stream, delivery ID). Those never expected or received are omitted."""
+        ...
+
+    def streams_expecting(self, delivery: str) -> Sequence[str]:
+        """Return the sorted streams in which this delivery was ever expected."""
         ...
 
     def warehouses(self) -> Sequence[str]:

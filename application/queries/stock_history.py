@@ -13,14 +13,11 @@ from orderwright.application.queries.point_in_time import (
     read_history,
 )
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock import Ledger, StockAdjusted, StockEvent, StockReceived, StockShipped
+from orderwright.domain.stock import BookingEvent, Ledger, StockEvent, movements
 from orderwright.domain.streams import warehouse_and_sku
 
 if TYPE_CHECKING:
     from datetime import datetime
-
-MOVEMENTS: dict[type[StockEvent], str] = {StockReceived: "received", StockShipped: "shipped", StockAdjusted: "adjusted"}
-"""The events that change the stock on hand, with the column that totals each."""
 
 
 def stock_as_of(
@@ -29,7 +26,8 @@ def stock_as_of(
     """Yield the levels at a time or position, sorted by warehouse and SKU. `sku` is encoded."""
     check_position(store, as_of)
     ledgers: defaultdict[tuple[str, str], Ledger] = defaultdict(Ledger)
-    totals: Counter[tuple[tuple[str, str], str]] = Counter()
+    totals: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    booked = set[tuple[str, str]]()
     updated: dict[tuple[str, str], datetime] = {}
     for recorded in chain.from_iterable(read_history(store, get_args(StockEvent), until=as_of)):
         key = warehouse_and_sku(recorded.stream)
@@ -39,8 +37,9 @@ def stock_as_of(
         if recorded.version == ledgers[key].version + 1:
             ledgers[key].apply(recorded.event)
             updated[key] = recorded.recorded_at
-            if column := MOVEMENTS.get(type(recorded.event)):
-                totals[key, column] += recorded.event.quantity
+            if isinstance(recorded.event, BookingEvent):
+                booked.add(key)
+            totals[key].update(movements(recorded.event))
     for key in sorted(updated):
         stock = ledgers[key].stock()
         yield StockRow(
@@ -51,5 +50,11 @@ def stock_as_of(
             backordered=stock.backordered,
             available=max(0, stock.available()),
             updated_at=updated[key],
-            **{column: totals[key, column] for column in MOVEMENTS.values()},
+            received=totals[key]["received"],
+            shipped=-totals[key]["shipped"],
+            adjusted=totals[key]["adjusted"],
+            transferred=totals[key]["transferred"],
+            incoming=sum(item.outstanding for item in stock.incoming.values()),
+            in_transit=sum(item.outstanding for item in stock.incoming.values() if item.origin),
+            known=key in booked,
         )

@@ -21,6 +21,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     events,
     external_service_conformance,
     health,
+    incoming_stock,
     jobs,
     leases,
     migrate,
@@ -43,6 +44,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     settings_commands,
     simulator,
     stock,
+    stock_count,
     submit,
     web,
 )

@@ -55,7 +55,8 @@ def report(
     a settlement holds the whole `refund` and `fee`. `refund` is the approved amount, including any part owed to a gift
     card; the payments report shows what the provider paid.
 
-    Stock: the columns count units on hand. `received` includes restocked returns.
+    Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net
+    number of units that came from other warehouses, and `in_transit` those still on their way to this one.
     """
     from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.reports import REPORTS

@@ -1,50 +1,39 @@
 """`orderwright stock`: receive, adjust and show stock."""
 
-from collections.abc import Iterable
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.files.csv_reader import normalize_header
-from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable, parse_units
-from orderwright.domain.errors import CommandRefused
+from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli import stock_input
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
+from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
-    from orderwright.entrypoints.bootstrap import Runtime
 
-app = group("stock", "Receive, adjust and show stock.")
-
-COLUMNS = ["warehouse", "sku", "on_hand", "allocated", "backordered", "available", "received", "shipped"]
-
-
-Warehouse = Annotated[str | None, typer.Argument(metavar="WAREHOUSE", help="warehouse ID; omit with --file")]
-Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
-
-
-def _units(text: str) -> int:
-    """Parse a quantity with the same rules as in CSV files. The default parser reads `1.000` as 1."""
-    try:
-        return parse_units(text, "it", signed=True)
-    except CommandRefused as error:
-        raise typer.BadParameter(error.reason) from None
-
-
-def _received_units(text: str) -> int:
-    if (units := _units(text)) < 1:
-        raise typer.BadParameter("it must be at least 1")
-    return units
+COLUMNS = [
+    "warehouse",
+    "sku",
+    "on_hand",
+    "allocated",
+    "backordered",
+    "available",
+    "received",
+    "shipped",
+    "incoming",
+    "in_transit",
+]
+_FURTHER_PART = "; if these are further units, pass a new --part"
 
 
 @command(app, "receive")
@@ -54,7 +43,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     warehouse: Warehouse = None,
     sku: Sku = None,
     quantity: Annotated[
-        int | None, typer.Argument(parser=_received_units, metavar="QUANTITY", help="number of units received")
+        int | None,
+        typer.Argument(parser=stock_input.positive_units, metavar="QUANTITY", help="number of units received"),
     ] = None,
     delivery: Annotated[
         str,
@@ -63,6 +53,15 @@ def receive(  # noqa: PLR0913 - one parameter per option
             "only once"
         ),
     ],
+    part: Annotated[
+        str,
+        typer.Option(
+            "--part",
+            "--key",
+            help="ID of a further partial delivery under the same --delivery, such as the number of its delivery note",
+            show_default=False,
+        ),
+    ] = "",
     file: Annotated[
         Path | None,
         typer.Option(
@@ -72,6 +71,8 @@ def receive(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Add delivered goods to stock. Repeating the command with the same delivery ID adds only SKUs not yet recorded.
+
+    The units reduce those that are expected or in transit under the delivery ID. The rest stays expected.
 
     All rows of a file are recorded together, so that each backordered order is allocated its stock in one step. A file
     with more than 10,000 SKUs is recorded in several batches. Thousands of rows pause other writes for a few seconds.
@@ -87,18 +88,19 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
     checked_id(delivery, "--delivery")
     if file is not None:
-        _reject_arguments(warehouse, sku, quantity)
-        return _receive_file(cli, file, delivery, dry_run=dry_run)
-    row = _row(warehouse, sku, quantity)
-    request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery)
+        rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
+        return _receive_rows(cli, stock_input.merge_rows(rows), delivery, part, dry_run=dry_run)
+    row = stock_input.single_row(warehouse, sku, quantity)
+    request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
     with cli.runtime() as runtime:
-        _check_warehouses(cli, runtime, [row])
+        stock_input.check_warehouses(cli, runtime, [row])
         result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), dry_run=dry_run)
         window_s = runtime.settings.consolidation_window_s
     if dry_run or not result.applied:
-        duplicate = f"delivery {delivery} was already recorded"
+        duplicate = f"delivery {delivery} was already recorded{_FURTHER_PART}"
         return report(cli, f"{sku} at {warehouse}", result, dry_run=dry_run, duplicate=duplicate)
-    cli.echo(f"received {quantity} of {sku} at {warehouse}")
+    remarks = [*map(str, result.effect.incoming), *filter(None, [result.notice])]
+    cli.echo("; ".join([f"received {quantity} of {sku} at {warehouse}", *remarks]))
     if window_s and (orders := result.effect.other_orders):
         cli.echo(
             f"this stock will be allocated to {len(orders)} waiting order(s) after a delay of {window_s:g} s. If "
@@ -108,13 +110,12 @@ def receive(  # noqa: PLR0913 - one parameter per option
     return OK
 
 
-def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
+def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str, *, dry_run: bool) -> int:
     from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS, ReceiveDelivery
 
-    rows = _merge_rows(_read(cli, StockTable(file, "quantity")))
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
     starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
-    parts = [ReceiveDelivery(delivery, items[start : start + MAX_DELIVERY_ITEMS]) for start in starts]
+    parts = [ReceiveDelivery(delivery, items[start : start + MAX_DELIVERY_ITEMS], part) for start in starts]
     if len(parts) > 1:
         cli.echo(
             f"warning: the delivery has too many SKUs to record at once, so it is recorded in {len(parts)} "
@@ -122,13 +123,15 @@ def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
         )
     earlier = len(items)
     with cli.runtime() as runtime:
-        _check_warehouses(cli, runtime, rows)
-        for part in parts:
-            result = runtime.handler(dry_run=dry_run).execute(part, actor=current_actor(), dry_run=dry_run)
+        stock_input.check_warehouses(cli, runtime, rows)
+        for batch in parts:
+            result = runtime.handler(dry_run=dry_run).execute(batch, actor=current_actor(), dry_run=dry_run)
             earlier -= len(result.effect.stock)
             for change in result.effect.stock if dry_run else ():
-                cli.echo(f"add {change.quantity} x {change.sku} at {change.warehouse}")
-            report(cli, f"delivery {delivery}", result, dry_run=dry_run, duplicate="was already recorded")
+                cli.echo(str(change))
+            report(
+                cli, f"delivery {delivery}", result, dry_run=dry_run, duplicate=f"was already recorded{_FURTHER_PART}"
+            )
     if empty := [row for row in rows if not row.units]:
         cli.echo(f"skipped {len(empty)} row(s) with quantity 0, starting with {empty[0].location}")
     summary = f"{len(items)} of {len(rows)} SKUs received" + (f" ({earlier} booked earlier)" if earlier else "")
@@ -145,7 +148,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     quantity: Annotated[
         int | None,
         typer.Argument(
-            parser=_units,
+            parser=stock_input.signed_units,
             metavar="QUANTITY",
             help="number of units to add or remove: positive for found stock, negative for lost stock",
         ),
@@ -163,7 +166,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Correct a stock level by the number of units lost or found.
 
-    If the lost units were allocated to orders, the newest of those orders go through stock allocation again.
+    If the lost units were allocated to orders, those that have progressed least go through stock allocation again.
     """
     from orderwright.application.commands.stock import AdjustStock
 
@@ -183,66 +186,15 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
 
         if file is None:
-            row = _row(warehouse, sku, quantity)
-            _check_warehouses(cli, runtime, [row])
+            row = stock_input.single_row(warehouse, sku, quantity)
+            stock_input.check_warehouses(cli, runtime, [row])
             return report(cli, f"{sku} at {warehouse}", adjust_row(row), dry_run=dry_run)
-        _reject_arguments(warehouse, sku, quantity)
-        rows = _merge_rows(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
+        table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
+        rows = stock_input.merge_rows(stock_input.read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
-        _check_warehouses(cli, runtime, rows)
+        stock_input.check_warehouses(cli, runtime, rows)
         return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
-
-
-def _row(warehouse: str | None, sku: str | None, quantity: int | None) -> StockRow:
-    if warehouse is None or sku is None or quantity is None:
-        raise Usage("specify WAREHOUSE SKU QUANTITY, or --file")
-    return StockRow("", _checked_warehouse(warehouse), parse_id(sku, "SKU"), quantity, {})
-
-
-def _reject_arguments(*arguments: object) -> None:
-    if any(argument is not None for argument in arguments):
-        raise Usage("--file cannot be combined with WAREHOUSE SKU QUANTITY")
-
-
-def _read(cli: Cli, table: StockTable) -> list[StockRow]:
-    """Read and check the whole file before any row is recorded."""
-    rows = list(table)
-    for remark in table.warnings:
-        cli.echo(remark)
-    for row in rows:
-        _checked_warehouse(row.warehouse, f"{row.location}: warehouse")
-    return rows
-
-
-def _merge_rows(rows: Iterable[StockRow]) -> list[StockRow]:
-    """Merge the rows of the same warehouse and SKU."""
-    merged: dict[tuple[str, str], StockRow] = {}
-    for row in rows:
-        key = (row.warehouse, row.sku)
-        merged[key] = merged[key]._replace(units=merged[key].units + row.units) if key in merged else row
-    return list(merged.values())
-
-
-def _check_warehouses(cli: Cli, runtime: "Runtime", rows: list[StockRow]) -> None:
-    """Warn of unknown warehouses. Under a misspelled ID, stock can be removed but not added."""
-    configured = [warehouse.id for warehouse in runtime.settings.warehouses]
-    spellings = {normalize_header(warehouse): warehouse for warehouse in configured}
-    for row in rows:
-        if (
-            row.units > 0
-            and row.warehouse not in configured
-            and (meant := spellings.get(normalize_header(row.warehouse)))
-        ):
-            raise CommandRefused(
-                f"warehouse {row.warehouse} is not in the settings; did you mean {meant}?", field=row.location or None
-            )
-    for warehouse in dict.fromkeys(row.warehouse for row in rows):
-        if warehouse not in configured:
-            cli.echo(
-                f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship yet; add "
-                "it to the `warehouses` setting"
-            )
 
 
 @command(app, "show", data=True)
@@ -255,7 +207,7 @@ def show(
     at_least: MinPosition = 0,
     as_of: AsOfOption = None,
 ) -> None:
-    """Show the stock on hand, allocated and available per warehouse and SKU."""
+    """Show the stock on hand, allocated, available and incoming per warehouse and SKU."""
     from orderwright.application.bundles.stock import bundle_levels
     from orderwright.application.queries.stock_history import stock_as_of
 
@@ -271,13 +223,3 @@ def show(
             rows = list(stock_as_of(runtime.queries.event_log, cutoff, sku=encoded_sku, warehouse=warehouse))
     empty = "no stock (or the projector has not caught up yet)" if as_of is None else "no stock at that time"
     cli.rows(map(asdict, rows), COLUMNS, empty=empty)
-
-
-def _checked_warehouse(warehouse: str, name: str = "WAREHOUSE") -> str:
-    from orderwright.application.commands.command import check_warehouse
-
-    try:
-        check_warehouse(warehouse, name)
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
-    return warehouse

@@ -4,8 +4,9 @@ The snapshots are optional. If the snapshot table is missing or inaccessible, Or
 replaying all inventory events.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
+from datetime import datetime
 from itertools import groupby
 from operator import itemgetter
 from typing import Any
@@ -51,11 +52,19 @@ class PostgresStock:
             for stream, stream_rows in groupby(rows, key=itemgetter(0))
         }
 
-    def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
-        arguments = {"streams": list(command_ids), "commands": list(command_ids.values())}
-        with self._connection() as connection, transaction(connection):
-            connection.execute(_SQL["force_index_scans"])  # statistics are stale right after a large delivery
-            return dict(connection.execute(_SQL["booked_quantities"], arguments, binary=True).fetchall())
+    def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
+        return {command: codec.decode(*event) for command, *event in self._look_up("booked", commands)}
+
+    def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
+        return dict(self._look_up("versions_before", times.items()))
+
+    def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
+        return {(stream, delivery): units for stream, delivery, units in self._look_up("received", deliveries)}
+
+    def streams_expecting(self, delivery: str) -> Sequence[str]:
+        with self._connection() as connection:
+            rows = connection.execute(_SQL["streams_expecting"], {"delivery": delivery}, prepare=False)
+            return [stream for (stream,) in rows]
 
     def warehouses(self) -> Sequence[str]:
         with self._connection() as connection:
@@ -69,6 +78,13 @@ class PostgresStock:
                 "snapshot_streams", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}
             )
         ]
+
+    def _look_up(self, name: str, pairs: Collection[tuple[str, object]]) -> list[tuple[Any, ...]]:
+        """Run a query that takes one value for each of several streams."""
+        arguments = {"streams": [stream for stream, _ in pairs], "values": [value for _, value in pairs]}
+        with self._connection() as connection, transaction(connection):
+            connection.execute(_SQL["force_index_scans"])  # statistics are stale right after a large delivery
+            return connection.execute(_SQL[name], arguments, binary=True, prepare=False).fetchall()
 
     def _query_snapshots(self, name: str, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
         with self._connection() as connection:

@@ -1,9 +1,11 @@
 """Public exports of the commands that change orders and stock, with the types of their arguments and results."""
 
 from orderwright.application.commands.command import Command
+from orderwright.application.commands.count_stock import CountStock
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.flag_shop_change import FlagShopChange
+from orderwright.application.commands.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.payments import (
     ChangePaymentToken,
@@ -17,6 +19,7 @@ from orderwright.application.commands.result import (
     AddedLine,
     CommandResult,
     Effect,
+    IncomingChange,
     KeyConflict,
     OrderChanged,
     Status,
@@ -56,6 +59,7 @@ __all__ = [
     "Address",
     "AdjustStock",
     "ApproveReturn",
+    "CancelIncomingStock",
     "CancelOrder",
     "CancelReason",
     "CancelReturn",
@@ -66,6 +70,7 @@ __all__ = [
     "Command",
     "CommandResult",
     "CompleteStep",
+    "CountStock",
     "CreateReturn",
     "CustomsEntry",
     "DeliveryOutcome",
@@ -73,9 +78,11 @@ __all__ = [
     "EarlierRefunds",
     "EditOrder",
     "Effect",
+    "ExpectStock",
     "FlagShopChange",
     "HoldOrder",
     "HoldReason",
+    "IncomingChange",
     "KeyConflict",
     "MarkCollected",
     "MarkReadyForPickup",
@@ -108,6 +115,7 @@ __all__ = [
     "Status",
     "StockChange",
     "Swap",
+    "TransferStock",
     "Units",
     "WithdrawRefund",
 ]

@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.stock_and_cancellation_csv import StockTable, parse_units, read_cancellations
+from orderwright.application.files.csv_reader import Column
+from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, parse_units, read_cancellations
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -49,7 +50,7 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
         writer.writerows(pick([], [["Delivery, May"], []]))
         for row in [header, *((*row[:2], number.format(row[2]), row[3]) for row in rows)]:
             writer.writerow(row[index] for index in order)
-    table = StockTable(path, "quantity", ("reason",))
+    table = StockTable(path, "quantity", (REASON,))
     assert [(row.warehouse, decode_id(row.sku), row.units, row.extra["reason"]) for row in table] == rows
 
 
@@ -141,7 +142,7 @@ def test_file_is_not_held_in_memory(save):
     path = save(f"{HEADER},note\n" + f"N,A,1,{'x' * 8_000}\n" * 1_000)
     tracemalloc.start()
     try:
-        assert sum(row.units for row in StockTable(path, "quantity", ("note",))) == 1_000
+        assert sum(row.units for row in StockTable(path, "quantity", (Column("note", required=False),))) == 1_000
         assert tracemalloc.get_traced_memory()[1] < path.stat().st_size / 2
     finally:
         tracemalloc.stop()

@@ -60,6 +60,7 @@ RUN = {"step": STEPS, "part": "amount", "ordinal": "count"}
 ENCRYPTED = {"owner": "key", "text": "nonblank"}
 HELD = {"reason": HOLDS, "note": "text", "by": "nonblank", "at": "timestamp"}
 HELD_2 = {**HELD, "note": "text or encrypted"}
+_BOOKED = {"by": "nonblank", "at": "timestamp"}
 RESPONSE = {"key": "nonblank", "at": "timestamp"}
 FAILURE = {**RESPONSE, "code": "nonblank"}
 INTENT = {**RESPONSE, "ordinal": "count"}
@@ -278,6 +279,22 @@ SHAPES: dict[str, dict[str, Any]] = {
     "AllocationReleased": {"fulfillment_id": "fulfillment", "quantity": "count"},
     "StockShipped": {"fulfillment_id": "fulfillment", "quantity": "count"},
     "StockAdjusted": {"quantity": "change", "reason": "nonblank", "by": "nonblank", "at": "timestamp"},
+    "StockCounted": {
+        **dict.fromkeys(("quantity", "packed"), "amount"),
+        "packed_included": "flag?",
+        "difference": "integer",
+        "counted_at": "timestamp",
+        **_BOOKED,
+    },
+    "StockExpected": {
+        **dict.fromkeys(("quantity", "outstanding"), "amount"),
+        "delivery": "nonblank",
+        "expected_on": "date?",
+        "origin": "key or empty",
+        **_BOOKED,
+    },
+    "IncomingStockCancelled": {"delivery": "nonblank", "quantity": "count", "lost": "flag", **_BOOKED},
+    "StockTransferred": {"quantity": "change", "delivery": "nonblank", "destination": "key", **_BOOKED},
     "StepSucceeded": {**RUN, "detail": "text", "at": "timestamp"},
     "StepFailed": {**RUN, "attempts": "count", "reason": "text", "at": "timestamp", "unknown": "flag"},
     "StepRetried": {**RUN, "by": "nonblank", "note": "text", "at": "timestamp"},
@@ -497,6 +514,7 @@ SHAPES_6: dict[str, dict[str, Any]] = {
         "bundles?": [{"line": {**LINE_2, "replaces?": "count"}, "components": [_COMPONENT], "first": "count"}],
     }
 }
+SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}
 META = {
     "command_id": "nonblank",
@@ -526,6 +544,8 @@ _LEAVES: dict[str, Callable[[Any], Any]] = {
     "amount": lambda value: _is_integer(value, 0),
     "count": lambda value: _is_integer(value, 1),
     "change": lambda value: type(value) is int and value != 0,
+    "integer": lambda value: type(value) is int,
+    "date": lambda value: isinstance(value, str) and re.fullmatch(r"\d{4}-\d\d-\d\d", value),
     "key": lambda value: isinstance(value, str) and _KEY.fullmatch(value),
     "key or empty": lambda value: value == "" or _LEAVES["key"](value),
     "fulfillment": lambda value: isinstance(value, str) and _FULFILLMENT.fullmatch(value),

@@ -84,7 +84,10 @@ def _payment_and_stock_invariants(expect: Expect) -> list[Invariant]:
     numbers = [] if expect.doubled_numbers else [inventory.tracking_numbers_are_unique]
     sums = _combine(payments.sums_are_equal, payments.closed_orders_hold_no_funds)
     conserved = _combine(
-        inventory.stock_is_conserved, inventory.short_picks_are_written_off, inventory.departures_are_deducted_once
+        inventory.stock_is_conserved,
+        inventory.transfers_add_up,
+        inventory.short_picks_are_written_off,
+        inventory.departures_are_deducted_once,
     )
     captures = _combine(payments.captures_are_exact, payments.authorizations_match_events)
     return [

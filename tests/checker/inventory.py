@@ -24,6 +24,22 @@ def stock_is_conserved(evidence: Evidence) -> Findings:
                 yield stream, f"has {model.on_hand} on hand, {model.allocated} allocated after version {event.version}"
 
 
+def transfers_add_up(evidence: Evidence) -> Findings:
+    """Check that each unit that left in a transfer has arrived, is in transit, or was taken back by its sender."""
+    balance = Counter[tuple[str, str]]()
+    for event in evidence.of_type("StockTransferred"):
+        target = f"stock-{event.data['destination']}+{event.stream.partition('+')[2]}"
+        balance[target, event.data["delivery"]] += event.data["quantity"]
+    for event in evidence.of_type("StockReceived"):
+        balance[event.stream, event.data["delivery"]] -= event.data.get("transferred", 0)
+    for stream in {event.stream for event in evidence.of_type("StockExpected")}:
+        for name, delivery in fold_stock(evidence.streams[stream]).deliveries.items():
+            balance[stream, name] -= delivery["outstanding"] if delivery["origin"] else 0
+    yield from (
+        (stream, f"cannot account for {n} units of transfer {name}") for (stream, name), n in balance.items() if n
+    )
+
+
 def short_picks_are_written_off(evidence: Evidence) -> Findings:
     """Check that units missing from a pick are written off, so that they cannot be allocated again."""
     missing, written_off = Counter[str](), Counter[str]()

@@ -1,9 +1,11 @@
 """In-memory fake of the stock snapshot store."""
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.domain.stock import Stock, StockEvent
+from orderwright.domain.stock import Stock, StockEvent, StockExpected, StockReceived
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.infrastructure.serialization import stock_snapshot
 
@@ -42,9 +44,25 @@ class MemoryStock:
                 by_stream.setdefault(recorded.stream, []).append(recorded.event)
         return by_stream
 
-    def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
-        rows = self._read({stream: 0 for stream, command_id in command_ids.items() if self._is_done(command_id)})
-        return {row.stream: row.event.quantity for row in rows if row.meta.command_id == command_ids[row.stream]}
+    def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
+        used = {(stream, command_id) for stream, command_id in commands if self._is_done(command_id)}
+        rows = self._read({stream: 0 for stream, _ in used})
+        return {row.meta.command_id: row.event for row in rows if (row.stream, row.meta.command_id) in used}
+
+    def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
+        versions = dict.fromkeys(times, 0)
+        return versions | {r.stream: r.version for r in self._read(versions) if r.recorded_at < times[r.stream]}
+
+    def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
+        units, wanted = Counter[tuple[str, str]](), set(deliveries)
+        for row in self._read({stream: 0 for stream, _ in deliveries}):
+            if isinstance(row.event, StockExpected | StockReceived) and (row.stream, row.event.delivery) in wanted:
+                units[row.stream, row.event.delivery] += row.event.quantity * isinstance(row.event, StockReceived)
+        return dict(units)
+
+    def streams_expecting(self, delivery: str) -> Sequence[str]:
+        expected = [row for row in self._all_events() if isinstance(row.event, StockExpected)]
+        return sorted({row.stream for row in expected if row.event.delivery == delivery})
 
     def warehouses(self) -> Sequence[str]:
         return sorted({warehouse_and_sku(recorded.stream)[0] for recorded in self._all_events()})

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.reconcile.stock import read_count
 from orderwright.application.settings.startup_settings import load
-from orderwright.application.stock_and_cancellation_csv import StockTable, read_cancellations
+from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, read_cancellations
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
 from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
@@ -43,7 +43,7 @@ PARSERS: dict[str, tuple[Read, str]] = {
     "count": (read_count, "warehouse,sku,on_hand\nMAIN,CUP,12\nMAIN,POT,3.00\n"),
     "cancellations": (read_cancellations, 'Order No;Line;Qty;Note\nA;1;2;"two\nlines"\nB;;;\n'),
     "adjustments": (
-        lambda path: list(StockTable(path, "quantity", ("reason",), signed=True)),
+        lambda path: list(StockTable(path, "quantity", (REASON,), signed=True)),
         'Title\nwarehouse,sku,qty,reason\nMAIN,CUP,-1,200\nMAIN,POT,"1,200.00",found\nTotal,,1199,\n',
     ),
     "export": (export, EXPORT % '"1,040.50"'),

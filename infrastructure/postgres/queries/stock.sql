@@ -26,14 +26,34 @@ FROM events_of_stocks(%(streams)b::text[], %(after)b::integer[], %(most)s::integ
 SELECT s.stream FROM stock_snapshots s WHERE s.stream > %(after)s AND s.format = %(format)s
 ORDER BY s.stream LIMIT %(limit)s
 
--- name: booked_quantities
-SELECT s.stream, e.quantity
-FROM unnest(%(streams)b::text[], %(commands)b::text[]) AS s(stream, command)
+-- name: booked
+SELECT s.command, e.type, e.schema, e.data::text
+FROM unnest(%(streams)b::text[], %(values)b::text[]) AS s(stream, command)
 CROSS JOIN LATERAL (SELECT k.id FROM commands k WHERE k.id = s.command LIMIT 1) AS used -- a new ID reads no events
 CROSS JOIN LATERAL (
-    SELECT (own.data ->> 'quantity')::bigint AS quantity FROM events own
+    SELECT own.type, own.schema, own.data FROM events own
     WHERE own.stream = s.stream AND own.meta ->> 'command_id' = used.id
     ORDER BY own.version DESC LIMIT 1) AS e
+
+-- name: versions_before
+SELECT s.stream, coalesce((
+    SELECT e.version FROM events e WHERE e.stream = s.stream AND e.recorded_at < s.at ORDER BY e.version DESC LIMIT 1), 0)
+FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)
+
+-- name: received
+SELECT s.stream, s.delivery, r.units
+FROM unnest(%(streams)b::text[], %(values)b::text[]) AS s(stream, delivery)
+CROSS JOIN LATERAL (
+    SELECT sum(CASE e.type WHEN 'StockReceived' THEN (e.data ->> 'quantity')::bigint ELSE 0 END)::bigint AS units
+    FROM events e
+    WHERE e.type IN ('StockExpected', 'StockReceived') AND (e.data ->> 'delivery') COLLATE "C" = s.delivery
+      AND e.stream = s.stream) AS r
+WHERE r.units IS NOT NULL
+
+-- name: streams_expecting
+SELECT DISTINCT e.stream FROM events e
+WHERE e.type = 'StockExpected' AND (e.data ->> 'delivery') COLLATE "C" = %(delivery)s
+ORDER BY e.stream
 
 -- name: force_index_scans
 SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)

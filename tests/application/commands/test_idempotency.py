@@ -46,9 +46,10 @@ def test_one_of_two_concurrent_requests_with_the_same_key_is_applied(shop, subje
             return super().decide(view, context)
 
     class Adjust(AdjustStock):
-        def to_domain(self, actor, now):
+        @classmethod
+        def plan(cls, commands, context):
             both_checked_the_key.wait()
-            return super().to_domain(actor, now)
+            return super().plan(commands, context)
 
     def send(count):
         if subject == "order":

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass, field, fields, replace
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from importlib import import_module
 from pathlib import Path
 
@@ -17,8 +17,9 @@ from msgspec import structs
 
 from orderwright import CommandRefused, StepResult, application
 from orderwright import commands as c
-from orderwright.application.commands.command import OrderCommand, StockBatchCommand, StockCommand
+from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.payments import SyncPayment
+from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.domain import outside
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.personal import CustomerIdentity, Person
@@ -29,6 +30,7 @@ MOVED = structs.replace(ADDRESS, street="2 Test Street")
 CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
 LID = c.NewLine(sku="lid", quantity=1, amount=700)
 INTERNAL = {
+    "StockBatch": "It has no data besides its commands, which are checked separately.",
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
@@ -92,6 +94,8 @@ APPROVED = then(delivered, c.CreateReturn("o1", lines={1: 2}), c.CreateReturn("o
 RECEIVED = then(APPROVED, c.ReceiveReturn("o1", number=1, restock=True))
 RESHIP = c.ResolveParcel("o1", problem="lost", resolution="replace")
 CANCELLED_REPLACEMENT = then(picking, c.ShipParcel("o1", tracking="T1"), RESHIP, c.CancelOrder("o1-R1"))
+OTHER_STOCK = {"warehouse": "south", "sku": "pot"}
+TRANSFER = c.TransferStock("north", "cup", 5, destination="south", delivery="t1")
 REFUND_TERMS = {"resolution": "none", "fee": 100, "shipping": True, "earlier_refunds": "deduct"}
 REPLACEMENT_TERMS = {"skus": {1: "pot"}, "address": MOVED, "replacement_id": "other"}
 
@@ -242,10 +246,31 @@ ROWS = [
     Row(
         picking,
         c.ReceiveStock("north", "cup", 5, delivery="d1"),
-        {"warehouse": "south", "sku": "pot", "quantity": 6, "delivery": "d2"},
+        {"warehouse": "south", "sku": "pot", "quantity": 6, "delivery": "d2", "part": "2"},
     ),
     Row(picking, c.AdjustStock("north", "cup", 5, reason="found"), {"warehouse": "south", "sku": "pot", "quantity": 6}),
-    Row(picking, c.ReceiveDelivery("d1", [("north", "cup", 5)]), {"delivery": "d2", "items": [("north", "cup", 6)]}),
+    Row(
+        picking,
+        c.ReceiveDelivery("d1", [("north", "cup", 5)]),
+        {"delivery": "d2", "items": [("north", "cup", 6)], "part": "2"},
+    ),
+    Row(
+        picking,
+        c.CountStock("north", "cup", 19),
+        {**OTHER_STOCK, "quantity": 18, "at": datetime(2000, 1, 1, tzinfo=UTC), "packed_included": True},
+        flags=("confirm",),
+    ),
+    Row(
+        picking,
+        c.ExpectStock("north", "cup", 5, delivery="d1", date=date(2027, 1, 4)),
+        {**OTHER_STOCK, "quantity": 6, "delivery": "d2", "date": date(2027, 1, 5)},
+    ),
+    Row(picking, TRANSFER, {**OTHER_STOCK, "quantity": 6, "delivery": "d2", "destination": "east"}),
+    Row(
+        then(picking, TRANSFER),
+        c.CancelIncomingStock("south", "cup", delivery="t1", lost=True),
+        {"warehouse": "north", "sku": "pot", "delivery": "d2", "lost": False},
+    ),
 ]
 
 
@@ -259,9 +284,7 @@ def shop():
 
 def explanations(command):
     """Return other values for the fields in which a repeat may differ."""
-    if isinstance(command, c.AdjustStock):
-        return {"reason": "counted"}
-    values = {"note": "another note", "reason": "other"}
+    values = {"note": "another note", "reason": "other", "date": date(2027, 1, 5)}
     names = {item.name for item in fields(command)} & set(getattr(command, "explanations", ()))
     return {name: values[name] for name in names}
 

@@ -1,0 +1,148 @@
+"""Execute stock commands: check their idempotency keys, plan their changes and store them."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from itertools import islice
+from typing import Any
+from uuid import uuid4
+
+from orderwright.application.commands.key_spellings import stored_spellings
+from orderwright.application.commands.result import (
+    SUMMARY_LINES,
+    CommandResult,
+    Effect,
+    KeyConflict,
+    Status,
+    StockChange,
+    require_effect,
+)
+from orderwright.application.commands.stock import ReceiveStock
+from orderwright.application.commands.stock_changes import Booking, StockAddition, StockLoss, needs_orders
+from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand, StockContext
+from orderwright.application.engine.batch_processor import TransactionalStore
+from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.domain import stock as stocks
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.process import Policy
+from orderwright.domain.streams import warehouse_and_sku
+
+
+@dataclass(frozen=True, slots=True)
+class StockHandler:
+    """One attempt to run stock commands for `CommandHandler`."""
+
+    store: TransactionalStore
+    policy: Policy
+    warehouses: Sequence[str]
+    actor: str
+    key: str
+    dry_run: bool
+
+    def execute(
+        self, command: StockCommand | StockBatchCommand, expect: Effect | None
+    ) -> tuple[CommandResult, Sequence[AppendRequest]]:
+        """Return the result and the requests that were appended."""
+        parts = command.parts() if isinstance(command, StockBatchCommand) else [command]
+        kept = "; ".join(f"the {name} of the first request is kept" for name in parts[0].explanations)
+        duplicate = CommandResult(status=Status.DUPLICATE, notice=kept)
+        if not (missing := self._not_booked(parts)):
+            return duplicate, ()
+        delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
+        try:
+            booking = self._book(missing, delay, expect)
+        except CommandRefused:
+            if not self._not_booked(missing):  # a concurrent call with this key took the units
+                return duplicate, ()
+            raise
+        return _result(booking), () if self.dry_run else booking.requests
+
+    def booked(self, parts: Sequence[StockCommand]) -> list[Any]:
+        """Return the event that each command has already recorded under the key, or None."""
+        events: list[Any] = [None] * len(parts)
+        for spelling in stored_spellings(self.key):
+            if spelling or parts[0].idempotency_key(""):
+                ids = [(part.stream(), _command_id(part, spelling)) for part in parts]
+                found = self.store.stock.booked(ids)
+                events = [found.get(name, event) for (_, name), event in zip(ids, events, strict=True)]
+        return events
+
+    def context(self, parts: Sequence[StockCommand]) -> tuple[StockCache, StockContext]:
+        """Read the stock of the commands' SKUs, without locking it."""
+        streams = {
+            part.stream(warehouse)
+            for part in parts
+            for warehouse in (part.warehouse, part.stocked_warehouse() or "", *self.warehouses)
+        }
+        cache = StockCache(self.store.stock, self.store.now, save_snapshots=not self.dry_run)
+        cache.read(streams)
+        return cache, StockContext(self.store, cache.book(streams), self.warehouses, self.actor, self.store.now())
+
+    def require_tracked(self, part: StockCommand) -> None:
+        if (warehouse := part.stocked_warehouse()) and self.policy.setup_of(warehouse).untracked:
+            raise CommandRefused(
+                f"the stock of {warehouse} is not tracked; add the SKU to its `skus` in the `warehouses` setting "
+                "instead",
+                field="warehouse",
+            )
+
+    def _not_booked(self, parts: Sequence[StockCommand]) -> list[StockCommand]:
+        """Return the commands that are not yet recorded. Raises `KeyConflict` if a recorded one differs."""
+        booked = list(zip(parts, self.booked(parts), strict=True))
+        for part, earlier in booked:
+            if earlier and (conflict := part.conflict(earlier)):
+                raise KeyConflict(f"{part.sku} at {part.warehouse} {conflict}", field="quantity")
+        return [part for part, earlier in booked if earlier is None]
+
+    def _book(self, parts: Sequence[StockCommand], delay: timedelta, expect: Effect | None) -> Booking:
+        def check(booking: Booking) -> None:
+            require_effect(_result(booking).effect, expect)
+
+        for part in parts:
+            self.require_tracked(part)
+        cache, context = self.context(parts)
+        plans = list(zip(type(parts[0]).plan(parts, context), map(self._meta, parts), strict=True))
+        if not any(needs_orders(plan, context.stock) for plan, _ in plans):
+            return StockAddition(self.store, self.warehouses, plans, delay).book(cache, check, dry_run=self.dry_run)
+        if len(plans) > 1:
+            raise CommandRefused("a write-off affects parcels, so it must be recorded separately")
+        [(plan, meta)] = plans
+        return StockLoss(self.store, self.policy, plan).book(cache, meta, check, dry_run=self.dry_run)
+
+    def _meta(self, command: StockCommand) -> Meta:
+        identity = _command_id(command, self.key)
+        return Meta(command_id=identity, causation_id=identity, actor=self.actor, audit=command.records.__name__)
+
+
+def stock_changes(events: Iterable[tuple[str, Any]]) -> tuple[StockChange, ...]:
+    """Return the units that these events add to the stock on hand, write off or transfer."""
+    changes = []
+    for stream, event in events:
+        if isinstance(event, stocks.StockReceived | stocks.StockAdjusted | stocks.StockTransferred):
+            warehouse, sku = warehouse_and_sku(stream)
+            destination = event.destination if isinstance(event, stocks.StockTransferred) else ""
+            changes.append(StockChange(warehouse, decode_id(sku), sum(stocks.movements(event).values()), destination))
+    return tuple(changes)
+
+
+def _command_id(command: StockCommand, key: str) -> str:
+    """Scope a key to the operation and to the stock. Without a key the ID is random."""
+    key = validate_id(command.idempotency_key(key) or str(uuid4()))
+    scope = f":{encode_id(command.key_scope())}" if command.key_scope() else ""
+    return f"{command.operation}:{encode_id(key)}:{command.warehouse}:{encode_id(command.sku)}{scope}"
+
+
+def _result(booking: Booking) -> CommandResult:
+    notice = "; ".join(islice(filter(None, booking.notices), SUMMARY_LINES))
+    if not booking.requests:
+        return CommandResult(status=Status.NO_CHANGE, notice=notice)
+    events = [event for request in booking.requests for event in request.events]
+    effect = Effect(
+        stock=stock_changes(events),
+        incoming=tuple(booking.incoming),
+        other_orders=tuple(sorted(map(decode_id, booking.orders))),
+    )
+    names = tuple(type(event).__name__ for _, event in events)
+    return CommandResult(status=Status.APPLIED, effect=effect, events=names, notice=notice)

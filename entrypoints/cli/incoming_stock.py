@@ -1,0 +1,243 @@
+"""`orderwright stock expect`, `transfer`, `cancel-incoming` and `incoming`: stock that has not arrived yet."""
+
+import sys
+from collections.abc import Sequence
+from dataclasses import asdict, replace
+from datetime import date
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.application import stock_and_cancellation_csv as files
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.entrypoints.cli import stock_input
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import OK, Usage
+from orderwright.entrypoints.cli.id_arguments import parse_id
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, report
+
+if TYPE_CHECKING:
+    from orderwright.application.commands.stock_command import StockCommand
+    from orderwright.entrypoints.bootstrap import Runtime
+
+COLUMNS = ["delivery", "warehouse", "sku", "quantity", "outstanding", "expected_on", "origin"]
+
+Day = Annotated[
+    str | None, typer.Option("--date", metavar="DATE", help="the day on which the units arrive, such as 2026-11-23")
+]
+
+
+@command(app, "expect")
+def expect(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    warehouse: Warehouse = None,
+    sku: Sku = None,
+    quantity: Annotated[
+        int | None,
+        typer.Argument(
+            parser=stock_input.signed_units,
+            metavar="QUANTITY",
+            help="total number of units in the delivery, including those already received",
+        ),
+    ] = None,
+    delivery: Annotated[str, typer.Option(help="ID of the delivery, such as the purchase order number")] = "",
+    day: Day = None,
+    file: Annotated[
+        Path | None,
+        typer.Option(
+            help="CSV file with the columns `warehouse`, `sku` and `quantity`, and optionally `delivery` and `date`",
+            exists=True,
+        ),
+    ] = None,
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Announce a supplier's delivery, or change its quantities or its date.
+
+    With only --delivery and --date, the command moves all outstanding units of a delivery or transfer to that day. A
+    file leaves the SKUs that it does not list unchanged, and its columns take precedence over the options.
+    """
+    from orderwright.application.commands.incoming_stock import ExpectStock, outstanding_deliveries
+
+    default = _date(day)
+    if file is not None:
+        table = StockTable(file, "quantity", (files.DELIVERY, files.DATE), warehouse=warehouse or "", expected=True)
+        rows = _dated_rows(cli, table, delivery, sku, quantity)
+    elif not delivery:
+        raise Usage("specify the delivery's ID with --delivery")
+    elif default and sku is None:
+        with cli.runtime() as runtime:
+            lines = outstanding_deliveries(runtime.handler(dry_run=True).store, delivery, warehouse)
+            moved = [replace(line, date=default) for line in lines]
+            return _execute(cli, runtime, moved, key=key, dry_run=dry_run)
+    else:
+        rows = [stock_input.single_row(warehouse, sku, quantity)._replace(extra={"delivery": delivery, "date": ""})]
+    commands = [
+        ExpectStock(
+            row.warehouse, decode_id(row.sku), row.units, delivery=row.extra["delivery"], date=_day(row, default)
+        )
+        for row in rows
+    ]
+    with cli.runtime() as runtime:
+        stock_input.check_warehouses(cli, runtime, rows, strict=True)
+        return _execute(cli, runtime, commands, key=key, dry_run=dry_run)
+
+
+@command(app, "transfer")
+def transfer(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    origin: Annotated[str, typer.Argument(metavar="FROM", help="the warehouse that sends the units")],
+    destination: Annotated[str, typer.Argument(metavar="TO", help="the warehouse that will receive them")],
+    sku: Sku = None,
+    quantity: Annotated[
+        int | None, typer.Argument(parser=stock_input.positive_units, metavar="QUANTITY", help="number of units sent")
+    ] = None,
+    delivery: Annotated[
+        str,
+        typer.Option(help="ID of the transfer; if you repeat the command with the same ID, the units move only once"),
+    ],
+    day: Day = None,
+    file: Annotated[
+        Path | None, typer.Option(help="CSV file with the columns `sku` and `quantity`", exists=True)
+    ] = None,
+    dry_run: DryRun = False,
+) -> int:
+    """Send units that no order needs to another warehouse.
+
+    They are in transit until you run `stock receive` for that warehouse, with the same --delivery.
+    """
+    from orderwright.application.commands.incoming_stock import TransferStock
+
+    checked_id(delivery, "--delivery")
+    stock_input.checked_warehouse(destination, "TO")
+    if file is None:
+        rows = [stock_input.single_row(origin, sku, quantity)]
+    else:
+        rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
+        rows = [row for row in stock_input.merge_rows(rows) if row.units]
+        stock_input.require_rows(rows, file)
+    create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))
+    commands = [create(origin, decode_id(row.sku), row.units) for row in rows]
+    with cli.runtime() as runtime:
+        stock_input.check_warehouses(cli, runtime, [StockRow("", destination, "", 1, {})], strict=True)
+        return _execute(cli, runtime, commands, key="", dry_run=dry_run)
+
+
+@command(app, "cancel-incoming")
+def cancel_incoming(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    warehouse: Annotated[
+        str | None, typer.Argument(metavar="WAREHOUSE", help="the warehouse that expects the units; default: all")
+    ] = None,
+    sku: Annotated[str | None, typer.Argument(metavar="SKU", help="default: all SKUs of the delivery")] = None,
+    delivery: Annotated[str, typer.Option(help="ID of the delivery or transfer")],
+    lost: Annotated[
+        bool | None,
+        typer.Option(
+            "--lost/--returned",
+            help="required for a transfer: write the units off, or put them back into the sending warehouse's stock",
+            show_default=False,
+        ),
+    ] = None,
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Record that the outstanding units of a delivery or transfer will not arrive."""
+    from orderwright.application.commands.incoming_stock import CancelIncomingStock, outstanding_deliveries
+
+    with cli.runtime() as runtime:
+        if warehouse and sku:
+            items = [(warehouse, sku)]
+        else:
+            lines = outstanding_deliveries(runtime.handler(dry_run=True).store, delivery, warehouse)
+            items = [(line.warehouse, line.sku) for line in lines]
+        commands = [CancelIncomingStock(*item, delivery=delivery, lost=lost) for item in items]
+        try:
+            return _execute(cli, runtime, commands, key=key, dry_run=dry_run)
+        except CommandRefused as error:
+            if error.field != "lost":
+                raise
+            raise CommandRefused(error.reason, field="--lost or --returned") from None
+
+
+@command(app, "incoming", data=True)
+def incoming(
+    cli: Cli,
+    sku: Annotated[str | None, typer.Option(help="show only this SKU")] = None,
+    warehouse: Annotated[str | None, typer.Option(help="show only what this warehouse expects")] = None,
+    delivery: Annotated[str | None, typer.Option(help="show only this delivery or transfer")] = None,
+) -> None:
+    """List the outstanding units of expected deliveries. A transfer has an origin."""
+    encoded, name = sku and parse_id(sku, "--sku"), delivery and checked_id(delivery, "--delivery")
+    with cli.runtime() as runtime:
+        rows = runtime.queries.stock.deliveries(sku=encoded, warehouse=warehouse, delivery=name, limit=sys.maxsize)
+    cli.rows(map(asdict, rows), COLUMNS, empty="no incoming stock (or the projector has not caught up yet)")
+
+
+def _date(text: str | None) -> date | None:
+    from orderwright.application.time_input import parse_date
+
+    try:
+        return None if text is None else parse_date(text, field="--date")
+    except CommandRefused as error:
+        raise Usage(str(error)) from None
+
+
+def _day(row: StockRow, default: date | None) -> date | None:
+    return date.fromisoformat(row.extra["date"]) if row.extra["date"] else default
+
+
+def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) -> list[StockRow]:
+    """Return one row per delivery, warehouse and SKU, with its delivery ID and an ISO date or none."""
+    rows, days = [], dict[tuple[str, ...], str]()
+    for row in stock_input.read_rows(cli, table, *arguments):
+        if not (name := row.extra["delivery"] or delivery):
+            raise CommandRefused(
+                "the row has no delivery ID; add a `delivery` column, or pass --delivery", field=row.location
+            )
+        name, day = decode_id(files.parse_id(name, "delivery", row.location)), files.parse_day(row)
+        if days.setdefault((row.warehouse, row.sku, name), day) != day:
+            raise CommandRefused(
+                f"delivery {name} lists this SKU with two dates; give each date its own delivery ID", field=row.location
+            )
+        rows.append(row._replace(extra={"delivery": name, "date": day}))
+    stock_input.require_rows(rows, table.path)
+    return stock_input.merge_rows(rows, "delivery")
+
+
+def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"], *, key: str, dry_run: bool) -> int:
+    """Record the commands in batches. If there are several, check them all first, so that a refusal changes nothing."""
+    from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
+
+    execute = partial(
+        runtime.handler(dry_run=dry_run).execute, actor=current_actor(), key=key and checked_id(key, "--key")
+    )
+    changed = 0
+    if len(commands) == 1:
+        result = execute(commands[0], dry_run=dry_run)
+        subject = f"{commands[0].sku} at {commands[0].warehouse}"
+        return report(cli, subject, result, dry_run=dry_run, duplicate="was already recorded")
+    parts = [StockBatch(part) for part in batches(commands, BATCH_SIZE)]
+    for part in parts if len(parts) > 1 and not dry_run else ():
+        execute(part, dry_run=True)
+    with progress("SKUs recorded") as show:
+        for number, part in enumerate(parts):
+            result = execute(part, dry_run=dry_run)
+            changed += len(result.effect.incoming)
+            for change in (*result.effect.stock, *result.effect.incoming) if dry_run else ():
+                cli.echo(str(change))
+            show(number * BATCH_SIZE + len(part.commands), len(commands))
+    unchanged = f", {len(commands) - changed} already recorded" if changed < len(commands) else ""
+    cli.echo(f"{'dry run: ' if dry_run else ''}{changed} of {len(commands)} SKUs changed{unchanged}")
+    return OK

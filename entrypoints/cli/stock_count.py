@@ -1,0 +1,150 @@
+"""`orderwright stock count`: set the stock on hand to counted quantities."""
+
+from collections.abc import Sequence
+from datetime import datetime
+from enum import StrEnum
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.entrypoints.cli import stock_input
+from orderwright.entrypoints.cli.bulk_file_actions import MAX_MESSAGES
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage
+from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id
+
+if TYPE_CHECKING:
+    from orderwright.application.commands.count_batches import CountedSku
+
+_OPTIONS = {"confirm": " with --yes", "packed_included": " with --packed included or --packed excluded"}
+
+
+class Packed(StrEnum):
+    INCLUDED = "included"
+    EXCLUDED = "excluded"
+
+
+@command(app, "count")
+def count(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    warehouse: Warehouse = None,
+    sku: Sku = None,
+    quantity: Annotated[
+        int | None, typer.Argument(parser=stock_input.signed_units, metavar="QUANTITY", help="number of units counted")
+    ] = None,
+    file: Annotated[
+        Path | None,
+        typer.Option(help="CSV file of counted stock, with the columns `warehouse`, `sku` and `quantity`", exists=True),
+    ] = None,
+    at: Annotated[
+        str | None,
+        typer.Option(metavar="TIME", help="when the units were counted, such as 2026-11-23T06:00 or 2h; default: now"),
+    ] = None,
+    packed: Annotated[
+        Packed | None,
+        typer.Option(help="whether the count includes the units in packed parcels; required if any were recorded"),
+    ] = None,
+    yes: Annotated[bool, typer.Option("--yes", help="also apply the changes that need confirmation")] = False,
+    key: Key = "",
+    dry_run: DryRun = False,
+) -> int:
+    """Set the stock on hand to a counted quantity, keeping the shipments and receipts since the count.
+
+    A file needs --at or --key, so that a rerun changes nothing. Its rows for the same SKU are summed, and a SKU that it
+    does not list keeps its stock. The command names each SKU that it skips, and then exits with code 4.
+    """
+    from orderwright.application.commands.count_batches import CountRun
+    from orderwright.application.commands.count_stock import CountStock
+
+    if key:
+        checked_id(key, "--key")
+    counted_at = None if at is None else _time(cli, at)
+    if file is None:
+        rows = [stock_input.single_row(warehouse, sku, quantity)]
+    elif key or at or dry_run:
+        rows = _read(cli, StockTable(file, "on_hand", warehouse=warehouse or ""), sku, quantity)
+    else:
+        raise Usage("--file needs --at with the time of the count, or an idempotency --key such as count-2026-11-23")
+    included = None if packed is None else packed is Packed.INCLUDED
+    # A preview of one SKU shows its effect even if the change needs confirmation.
+    create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (dry_run and not file))
+    counts = [create(row.warehouse, decode_id(row.sku), row.units) for row in rows]
+    with cli.runtime() as runtime:
+        stock_input.check_warehouses(cli, runtime, rows, strict=True)
+        run = CountRun(runtime.handler(dry_run=dry_run), current_actor(), key)
+        with progress("SKUs compared") as show:
+            run.review(counts, show)
+        if (doubt := run.doubt()) and not yes:
+            _require_confirmation(cli, doubt, dry_run=dry_run)
+        with progress("SKUs recorded") as show:
+            run.record(show, dry_run=dry_run)
+    _print_skus(cli, rows, run.skus, dry_run=dry_run)
+    return _summarize(cli, run.skus, dry_run=dry_run)
+
+
+def _require_confirmation(cli: Cli, doubt: str, *, dry_run: bool) -> None:
+    if not dry_run:
+        raise CommandRefused(f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes")
+    cli.echo(f"warning: {doubt}, so they need --yes")
+
+
+def _time(cli: Cli, text: str) -> datetime:
+    from orderwright.application.time_input import parse_time_of_day
+
+    try:
+        return parse_time_of_day(text, cli.settings.zone, field="--at")
+    except CommandRefused as error:
+        raise Usage(str(error)) from None
+
+
+def _read(cli: Cli, table: StockTable, *arguments: object) -> list[StockRow]:
+    rows = stock_input.read_rows(cli, table, *arguments)
+    stock_input.require_rows(rows, table.path)
+    merged = stock_input.merge_rows(rows)
+    if len(merged) < len(rows):
+        cli.echo(f"{len(rows) - len(merged)} row(s) repeat a SKU, so their quantities were added to its first row")
+    return merged
+
+
+def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]", *, dry_run: bool) -> None:
+    """Print every skipped SKU and every order that loses units. Only a dry run prints every other change."""
+    others = 0
+    for row, sku in zip(rows, skus, strict=True):
+        is_notable = len(skus) == 1 or (not sku.is_repeat and (sku.difference or sku.has_warning))
+        if sku.refusal or sku.losing_orders or (is_notable and (dry_run or (others := others + 1) <= MAX_MESSAGES)):
+            prefix = f"{row.location}: " if row.location else "dry run: " if dry_run else ""
+            cli.echo(f"{prefix}{sku.command.sku} at {row.warehouse}: {_describe(sku)}")
+    if others > MAX_MESSAGES:
+        cli.echo(f"... and {others - MAX_MESSAGES} more changes not shown")
+
+
+def _describe(sku: "CountedSku") -> str:
+    if sku.refusal:
+        return f"skipped, because {sku.refusal.reason}{_OPTIONS.get(sku.refusal.field or '', '')}"
+    if sku.is_repeat:
+        return "this count is already recorded"
+    return sku.notice + (f"; these orders lose units: {', '.join(sku.losing_orders)}" if sku.losing_orders else "")
+
+
+def _summarize(cli: Cli, skus: "Sequence[CountedSku]", *, dry_run: bool) -> int:
+    skipped, repeats = sum(bool(sku.refusal) for sku in skus), sum(sku.is_repeat for sku in skus)
+    changes = [sku.difference for sku in skus if sku.difference and not (sku.refusal or sku.is_repeat)]
+    if len(skus) > 1:
+        units = f"{sum(units for units in changes if units > 0)} units added, {-sum(min(0, n) for n in changes)} written off"
+        others = {
+            "unchanged": len(skus) - len(changes) - skipped - repeats,
+            "already recorded": repeats,
+            "skipped": skipped,
+        }
+        details = "".join(f", {number} {name}" for name, number in others.items() if number)
+        cli.echo(f"{'dry run: ' if dry_run else ''}{len(changes)} of {len(skus)} SKUs changed ({units}){details}")
+    return OK if not skipped else PARTIAL if skipped < len(skus) else REFUSED
