@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC
 from pathlib import Path
 from typing import NamedTuple
 
@@ -158,18 +157,6 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
     if units < 0 and not signed:
         raise CommandRefused(f"{name} must not be negative, but is {units}", field=location)
     return units
-
-
-def parse_day(row: StockRow) -> str:
-    """Return the row's `date` in ISO format, or an empty string. Raise `CommandRefused` if it is invalid or ambiguous."""
-    from orderwright.application.imports.value_parsers import parse_date
-
-    if not (text := row.extra["date"]):
-        return ""
-    if (at := parse_date(text, UTC)) is None:
-        problem = f"the date {text[:30]!r} is invalid or ambiguous; write it as YYYY-MM-DD, such as 2026-11-23"
-        raise CommandRefused(problem, field=row.location)
-    return at.date().isoformat()
 
 
 def parse_id(text: str, name: str, location: str) -> str:

@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict, replace
-from datetime import date
+from datetime import UTC, date
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -198,6 +198,17 @@ def _day(row: StockRow, default: date | None) -> date | None:
     return date.fromisoformat(row.extra["date"]) if row.extra["date"] else default
 
 
+def _iso_date(row: StockRow) -> str:
+    from orderwright.application.imports.value_parsers import parse_date
+
+    if not (text := row.extra["date"]):
+        return ""
+    if (at := parse_date(text, UTC)) is None:
+        problem = f"the date {text[:30]!r} is invalid or ambiguous; write it as YYYY-MM-DD, such as 2026-11-23"
+        raise CommandRefused(problem, field=row.location)
+    return at.date().isoformat()
+
+
 def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) -> list[StockRow]:
     """Return one row per delivery, warehouse and SKU, with its delivery ID and an ISO date or none."""
     rows, days = [], dict[tuple[str, ...], str]()
@@ -206,7 +217,7 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
             raise CommandRefused(
                 "the row has no delivery ID; add a `delivery` column, or pass --delivery", field=row.location
             )
-        name, day = decode_id(files.parse_id(name, "delivery", row.location)), files.parse_day(row)
+        name, day = decode_id(files.parse_id(name, "delivery", row.location)), _iso_date(row)
         if days.setdefault((row.warehouse, row.sku, name), day) != day:
             raise CommandRefused(
                 f"delivery {name} lists this SKU with two dates; give each date its own delivery ID", field=row.location

@@ -117,6 +117,24 @@ def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
     assert (order.outcome, order.captured) == ("delivered", 2850)
 
 
+@pytest.mark.parametrize("orderwright_settings", [{"warehouses": [{"id": "MAIN"}, {"id": "LEEDS"}]}])
+def test_stock_is_counted_expected_and_transferred(shop):
+    Path("stock.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,97\n", encoding="utf-8")
+    preview, nightly = ORDERS.shell_blocks_under("Count stock")[0].splitlines()
+    shop.run(f"{preview}\n{nightly.replace('10m', '0s')}")
+    [block] = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
+    assert "T-1" in shop.run(block.replace("\n\n", "\n").replace("2027", str(datetime.now(UTC).year + 1)))
+    levels = {
+        (row["warehouse"], row["sku"]): (row["on_hand"], row["incoming"]) for row in shop.shell.json("stock", "show")
+    }
+    assert levels == {
+        ("MAIN", "TEA"): (97, 0),
+        ("MAIN", "CUP-GREEN"): (40, 0),
+        ("MAIN", "CUP-BLUE"): (90, 0),
+        ("LEEDS", "CUP-BLUE"): (9, 0),
+    }
+
+
 def test_a_return_label_is_saved_as_a_file(shop):
     shop.submit("A-1001")
     shop.run(*RETURNS.shell_blocks_under("Return labels"))

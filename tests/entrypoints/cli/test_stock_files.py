@@ -1,0 +1,82 @@
+"""Files of counts, expected deliveries and transfers."""
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+from typer.testing import CliRunner
+
+from orderwright.entrypoints.cli.registry import app
+
+YEAR = datetime.now(UTC).year + 1
+
+
+@pytest.fixture
+def stock(database, tmp_path, monkeypatch):
+    """Run a stock command, with batches of two rows and 50 units each of A, B and C at MAIN."""
+    for module in ("stock_command", "count_batches"):
+        monkeypatch.setattr(f"orderwright.application.commands.{module}.BATCH_SIZE", 2)
+    env = {"DATABASE_URL": database, "ORDERWRIGHT_WAREHOUSES": "MAIN;LEEDS"}
+
+    def run(arguments, text=None, code=0):
+        if text is not None:
+            (tmp_path / "in.csv").write_text(text, encoding="utf-8-sig")
+            arguments += f" --file {tmp_path / 'in.csv'}"
+        result = CliRunner().invoke(app, ["stock", *arguments.split()], env=env)
+        assert result.exit_code == code, result.output
+        return result.output
+
+    run("receive MAIN --delivery first", "sku,qty\nA,50\nB,50\nC,50\n")
+    return run
+
+
+def levels(stock, column="on_hand", warehouse="MAIN"):
+    rows = json.loads(stock(f"show --as-of 2999-01-01 --json --warehouse {warehouse}"))
+    return {row["sku"]: row[column] for row in rows}
+
+
+def test_a_count_file_changes_only_its_skus_and_can_be_repeated(stock):
+    text = "Stock take\r\nLocation;Item No;Counted\r\nA1;A;30\r\nA2;A;18\r\nB1;B;5000\r\nD1;D;7\r\n;Total;5055\r\n"
+    assert "needs --at" in stock("count MAIN", text, code=2)
+    assert "2 of 3 SKUs changed" in stock("count MAIN --dry-run", text, code=4)
+    assert levels(stock) == {"A": 50, "B": 50, "C": 50}
+    output = stock("count MAIN --key night-1", text, code=4)
+    assert "line 5: B at MAIN: skipped, because the change from 50 to 5000 is unusually large" in output
+    assert "D at MAIN: the stock on hand changes from 0 to 7; the SKU is new" in output
+    stock("adjust MAIN A -1 --reason broken")
+    assert "1 of 3 SKUs changed (4950 units added, 0 written off), 2 already" in stock(
+        "count MAIN --key night-1 --yes", text
+    )
+    assert levels(stock) == {"A": 47, "B": 5000, "C": 50, "D": 7}
+
+
+def test_an_export_of_zeros_changes_nothing(stock):
+    stock("count MAIN A 15 --yes")
+    assert "write off 65 of the 65" in stock("count --at 0s", "warehouse,sku,on hand\nMAIN,A,0\nMAIN,B,0\n", code=3)
+    assert "needs a time of day" in stock(f"count MAIN A 1 --at {YEAR - 1}-01-01", code=2)
+    assert "not in the `warehouses` setting" in stock("count YORK A 1", code=3)
+    assert levels(stock) == {"A": 15, "B": 50, "C": 50}
+
+
+def test_a_file_of_purchase_orders_can_be_imported_again(stock):
+    text = f"PO,Warehouse,SKU,Qty ordered,ETA\nP1,MAIN,A,5,25.01.{YEAR}\nP2,MAIN,A,7,1/26/{YEAR}\nP1,MAIN,B,3,\n"
+    assert "B at MAIN: delivery P1 is new, so it needs a date" in stock("expect", text + "P1,MAIN,C,3,\n", code=3)
+    assert "line 3: the date '1/2/" in stock("expect", text.replace("1/26", "1/2"), code=3)
+    assert levels(stock, "incoming") == {"A": 0, "B": 0, "C": 0}
+    stock(f"expect --date {YEAR}-02-01", text)
+    assert "expect 3 x A at MAIN" in stock("receive MAIN A 2 --delivery P1")
+    assert "0 of 3 SKUs changed" in stock("expect", text)
+    assert "2 of 2 SKUs changed" in stock(f"expect --delivery P1 --date {YEAR}-03-01")
+    assert levels(stock, "incoming") == {"A": 10, "B": 3, "C": 0}
+    stock("cancel-incoming --delivery P1")
+    assert levels(stock, "incoming") == {"A": 7, "B": 0, "C": 0}
+
+
+def test_a_transfer_file_with_a_refused_row_moves_nothing(stock):
+    assert "51 unit(s)" in stock("transfer MAIN LEEDS --delivery T", "sku,qty\nA,1\nB,2\nC,51\n", code=3)
+    assert levels(stock) == {"A": 50, "B": 50, "C": 50}
+    stock("transfer MAIN LEEDS --delivery T", "sku,qty\nA,1\nB,2\nC,50\n")
+    assert (levels(stock), levels(stock, "in_transit", "LEEDS")) == (
+        {"A": 49, "B": 48, "C": 0},
+        {"A": 1, "B": 2, "C": 50},
+    )
