@@ -93,7 +93,7 @@ class StockTable:
                 is_label = not warehouse and (_TOTAL.fullmatch(sku) or (not quantity and _FOOTNOTE.fullmatch(sku)))
                 warehouse, sku = (sku, "") if is_label else (self.warehouse, sku)
             if not (warehouse and sku):
-                label, missing = warehouse or sku, "sku" if warehouse else "warehouse"
+                label, missing = warehouse or sku, "sku" if warehouse or self.warehouse else "warehouse"
                 is_total = _TOTAL.fullmatch(label) or (not label and count > 1 and quantity == str(total))
                 is_footnote = not quantity and (not label or _FOOTNOTE.fullmatch(label))
                 if not (is_total or is_footnote):
