@@ -14,7 +14,7 @@ from orderwright.application.api.operation import Id, Number, Operation
 from orderwright.application.api.orders import get_order, load_orders
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.command import check_warehouse
-from orderwright.application.shipping import commands
+from orderwright.application.shipping import commands, packing
 from orderwright.application.shipping.batch_types import PrintBatch, Selection
 from orderwright.domain.errors import NotFound
 
@@ -94,4 +94,6 @@ COMMANDS = (
     command_operation(commands.MarkCollected, "/orders/{order_id}/mark-collected", Scope.WAREHOUSE),
     command_operation(commands.SetParcelDetails, "/orders/{order_id}/set-parcel-details", Scope.WAREHOUSE),
     command_operation(commands.RecordDelivery, "/orders/{order_id}/record-delivery", Scope.WAREHOUSE),
+    command_operation(packing.PackParcel, "/orders/{order_id}/pack", Scope.WAREHOUSE),
+    command_operation(packing.UnpackParcel, "/orders/{order_id}/unpack", Scope.WAREHOUSE),
 )

@@ -38,7 +38,7 @@ class DismissItem(OrderCommand):
         if self.item in view.process.dismissed:
             return ()
         item = _find(order_items(view), self.item, "open item with the key")
-        if not item.kind.dismissible:
+        if not (item.kind.dismissible and item.dismissible):
             raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
         note = context.encrypt(view, self.note)
         event = AttentionDismissed(item=item.key, by=context.actor, note=note, at=context.now)

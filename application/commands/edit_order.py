@@ -24,6 +24,7 @@ from orderwright.domain.order.events import EditRequested, ShippingPolicy
 from orderwright.domain.process import OrderView, edits, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import value_remaining
 from orderwright.domain.process.custom_steps import progress
+from orderwright.domain.process.goods_checks import packing_notice
 from orderwright.domain.process.payment_forecast import to_refund, to_release
 from orderwright.domain.process.scheduling import release_date
 from orderwright.domain.process.steps.allocation import forecast_shortage
@@ -138,7 +139,10 @@ class EditOrder(OrderCommand):
         edit = after.order.edits[-1] if after.order.edits else None
         if edit and edit.refusal:
             return f"edit {edit.request.number} was not applied: {edit.refusal.explanation()}"
-        return "a worker applies the edit once the parcels have stopped" if after.order.editing else ""
+        if not (pending := after.order.editing):
+            return ""
+        packed = packing_notice(after, () if pending.lines else pending.units)
+        return "; ".join(filter(None, ("a worker applies the edit once the parcels have stopped", packed)))
 
     def _require_editable(self, view: OrderView) -> None:
         if self.revision not in {None, edits.revision(view)}:

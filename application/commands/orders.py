@@ -26,6 +26,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView, non_gateway_refunds
+from orderwright.domain.process.goods_checks import packing_notice
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.values import Address, Money, by_line
 
@@ -92,6 +93,9 @@ class CancelOrder(OrderCommand):
             units=with_skus(view, units),
             owed=Money(amount=owed, currency=require_placed(view).total.currency) if owed else None,
         )
+
+    def notice(self, after: OrderView) -> str:
+        return packing_notice(after, after.order.cancelling_units) if after.order.cancelling else ""
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         view = earlier.before

@@ -43,7 +43,7 @@ class DeliveryOutcome(StrEnum):
 
 
 @dataclass(frozen=True, kw_only=True)
-class _WarehouseReport(OrderCommand):
+class WarehouseReport(OrderCommand):
     """Changes a parcel and its stock atomically. `parcel` may be omitted if the order has only one."""
 
     parcel: int | None = None
@@ -84,7 +84,7 @@ class _WarehouseReport(OrderCommand):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ShipParcel(_WarehouseReport):
+class ShipParcel(WarehouseReport):
     """Report a parcel as shipped. For a partial shipment, pass `lines`; the other units move to a new parcel.
 
     Report what really left, also if the parcel was cancelled or units were removed from it. Units that the order
@@ -168,7 +168,7 @@ class ShipParcel(_WarehouseReport):
 
 
 @dataclass(frozen=True, kw_only=True)
-class _PickupReport(_WarehouseReport):
+class _PickupReport(WarehouseReport):
     """Base class of the store pickup commands."""
 
     def _checked_number(self, view: OrderView) -> int:
@@ -234,7 +234,7 @@ class MarkCollected(_PickupReport):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ReportShortPick(_WarehouseReport):
+class ReportShortPick(WarehouseReport):
     """Report that units of a parcel are missing from the warehouse, so that a worker looks for other stock.
 
     The shelf is assumed to be empty, so this also writes off the warehouse's unallocated stock of the same SKUs.
@@ -348,7 +348,7 @@ class RecordDelivery(OrderCommand):
 
 
 @dataclass(frozen=True, kw_only=True)
-class SetParcelDetails(_WarehouseReport):
+class SetParcelDetails(WarehouseReport):
     """Set the weight, size, customs data or service for a parcel's shipping label.
 
     If the order is on hold because the parcel got no label, the hold is released.

@@ -10,6 +10,8 @@ from orderwright.domain.fulfillment.events import (
     DeliveryWithdrawn,
     Fate,
     LabelOutdated,
+    ParcelPacked,
+    ParcelUnpacked,
     Sender,
     ShipmentAccepted,
     TrackingCorrected,
@@ -154,6 +156,8 @@ class Record(Struct, frozen=True, kw_only=True):
         | UnitsRestored
         | UnitsAdded
         | LabelOutdated
+        | ParcelPacked
+        | ParcelUnpacked
     )
 
 

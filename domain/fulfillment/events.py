@@ -316,7 +316,7 @@ class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
 
     - `shortage`: a write-off took them from this parcel, which may already be packed with them.
     - `removal`: they were cancelled or left in another parcel, but this parcel may already be packed with them.
-    - `addition`: an edit added them, but this parcel may already be packed without them.
+    - `addition`: an edit added them or they are in stock again, but this parcel may be packed without them.
     - `delay`: a write-off took them from this parcel before it could be packed.
     - `count`: a write-off of this quantity may come from a count that missed packed parcels, such as this one.
     - `deduction`: they left after their allocation ended, so the stock may have been corrected twice.

@@ -48,7 +48,7 @@ from orderwright.domain.fulfillment.events import (
     UnitsSplitOff,
     UnitsTakenOut,
 )
-from orderwright.domain.values import Units, add_units, common_units, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
 Call = Literal["label", "pick", "stand_down", "hand_over", "refund_label"]
 
@@ -80,7 +80,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `sent`: the units of `removed` that left anyway, and `sent_report` the first such event.
     - `sent_anyway`: the parcel left although it is cancelled.
     - `accepted`: the parcel's units left anyway and were accepted as its shipment.
-    - `checks`: all requested checks. The first `confirmed` of them no longer question the contents.
+    - `checks`: all requested checks. The first `confirmed` of them no longer question the contents. The first
+      `repacked` were requested before staff last packed or unpacked the parcel.
     - `corrected`: an operator corrected the delivery outcome.
     """
 
@@ -133,6 +134,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     accepted: ShipmentAccepted | None = None
     checks: tuple[CheckRequested, ...] = ()
     confirmed: int = 0
+    repacked: int = 0
     corrected: bool = False
 
     def is_pickup(self) -> bool:
@@ -220,6 +222,11 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         by_staff = self.created is not None and self.created.sender in {"person", "customer"}
         return by_staff and bool(self.picks or self.tracking) and not self.has_left()
 
+    def needs_repacking(self) -> bool:
+        """Return whether the parcel changed or was cancelled after it was packed, and is still in the warehouse."""
+        is_wrong = self.packed and (self.stood_down or by_line(self.packed) != by_line(self.units))
+        return bool(is_wrong) and not self.has_left()
+
     def under_way(self) -> bool:
         """Return whether the parcel is in transit."""
         return self.handed_over and not self.delivered and not self.undelivered
@@ -275,9 +282,9 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case PickAccepted(reference=reference, at=at):
             return replace(fulfillment, open=None, picking=True, picking_since=at, pick=reference)
         case ParcelPacked(units=units):
-            return replace(fulfillment, packed=units)
+            return replace(fulfillment, packed=units, repacked=len(fulfillment.checks))
         case ParcelUnpacked():
-            return replace(fulfillment, packed=())
+            return replace(fulfillment, packed=(), repacked=len(fulfillment.checks))
         case ReadyForPickup(due=due):
             return replace(fulfillment, ready_for_pickup=True, due=due)
         case StandDownStarted(key=key, ordinal=ordinal, at=at):

@@ -1,6 +1,7 @@
 """Find the open requests to check a parcel or the stock, and explain them to an operator."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -13,42 +14,99 @@ from orderwright.domain.values import Units, add_units, common_units, subtract_u
 
 CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
 """The checks that a report of the shipped units answers."""
+_CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
 
 
 class Check(NamedTuple):
-    """An open check. `key` is its key on the needs-attention list."""
+    """An open check. `key` is its key on the needs-attention list.
+
+    One check can stand for several removals and additions. `request` then has all removed units, if any, and `added`
+    the units that were added besides.
+    """
 
     key: str
     parcel: int
     request: CheckRequested
+    added: tuple[Units, ...] = ()
 
 
 def open_checks(view: OrderView, number: int) -> Iterator[Check]:
-    """Yield the parcel's checks that were neither answered nor dismissed.
+    """Yield the checks to list for a parcel. One look into the box answers all its removals and additions.
 
-    If a report shows that questioned units did not leave, a count may still have missed them while they were packed.
-    Added units are in question only while the parcel is recorded to contain them.
+    If the parcel needs repacking, `explain_repacking` replaces the checks of its contents.
+    """
+    parcel, changes = view.fulfillments[number], dict[int, CheckRequested]()
+    for ordinal, request in _open_requests(view, number):
+        if request.cause in CONTENT_CAUSES and parcel.needs_repacking():
+            continue
+        if request.cause in _CHANGE_CAUSES and not parcel.has_left():
+            changes[ordinal] = request
+        else:
+            yield Check(_key(number, ordinal), number, request)
+    if changes:
+        removed, added = (_total(changes.values(), cause) for cause in _CHANGE_CAUSES)
+        merged = replace(changes[max(changes)], cause="removal" if removed else "addition", units=removed or added)
+        yield Check(_key(number, min(changes), max(changes)), number, merged, added if removed else ())
+
+
+def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
+    """Return the units of the parcel's open checks with these causes."""
+    return _total((request for _, request in _open_requests(view, number)), *causes)
+
+
+def is_packed(view: OrderView, number: int) -> bool:
+    """Return whether the parcel's box is known to contain exactly its current contents."""
+    parcel = view.fulfillments[number]
+    return bool(parcel.packed) and not (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES))
+
+
+def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
+    """Name the packed parcels that a change to these units can affect. Without units, name all of them."""
+    return "; ".join(
+        f"parcel {number} is already packed, so staff must repack or unpack it if it changes"
+        for number, parcel in view.fulfillments.items()
+        if parcel.packed and not (parcel.has_left() or parcel.stood_down)
+        if not units or common_units(parcel.units, units)
+    )
+
+
+def _open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequested]]:
+    """Yield the parcel's checks that were neither answered nor dismissed, each with its ordinal.
+
+    If a report or repacking shows that questioned units do not leave, a count may still have missed them while they
+    were packed. Added units are in question only while the parcel is recorded to contain them.
     """
     parcel = view.fulfillments[number]
     sent = parcel.sent
     for index, request in enumerate(parcel.checks):
-        key, remaining = f"check-{number}-{index + 1}", request
+        remaining, is_change = request, request.cause in _CHANGE_CAUSES
+        if is_change and index < parcel.repacked:
+            continue
         if request.cause == "addition":
             contents = parcel.shipped_units() if parcel.has_left() or not parcel.stood_down else ()
             remaining = replace(
                 request, units=common_units(request.units, () if index < parcel.confirmed else contents)
             )
-        elif request.cause in CONTENT_CAUSES and index < parcel.confirmed:
+        elif request.cause in CONTENT_CAUSES and index < max(parcel.confirmed, parcel.repacked):
             remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
             sent = subtract_units(sent, request.units)
-        if remaining.units and key not in view.process.dismissed:
-            yield Check(key, number, remaining)
+        if remaining.units and not _is_dismissed(view, number, index + 1, is_change=is_change):
+            yield index + 1, remaining
 
 
-def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
-    """Return the units of the parcel's open checks with these causes."""
-    checks = [check.request for check in open_checks(view, number) if check.request.cause in causes]
-    return add_units((), [units for request in checks for units in request.units])
+def _key(number: int, first: int, last: int = 0) -> str:
+    """Return the key of one check, or of the removals and additions in a range of checks."""
+    return f"check-{number}-{first}" + (f"-{last}" if last > first else "")
+
+
+def _is_dismissed(view: OrderView, number: int, ordinal: int, *, is_change: bool) -> bool:
+    dismissed = view.process.dismissed
+    ranges = (re.fullmatch(rf"check-{number}-([0-9]+)-([0-9]+)", key) for key in dismissed if is_change)
+    return _key(number, ordinal) in dismissed or any(int(m[1]) <= ordinal <= int(m[2]) for m in ranges if m)
+
+
+def _total(requests: Iterable[CheckRequested], *causes: CheckCause) -> tuple[Units, ...]:
+    return add_units((), [units for request in requests if request.cause in causes for units in request.units])
 
 
 def left_with_unknown_contents(view: OrderView) -> list[int]:
@@ -77,6 +135,12 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: C90
             )
         case "shortage":
             return _shortage(number, units, parcel), _SHORTAGE_ACTION, dismiss
+        case "removal" if check.added:
+            problem = (
+                f"Parcel {number} may already be packed with {units}, which must no longer ship in it, and without "
+                f"{format_units(check.added)}, which an edit added to it"
+            )
+            return problem, _SWAP_ACTION, dismiss
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
             return problem, _REMOVAL_ACTION, dismiss
@@ -110,6 +174,25 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: C90
             )
 
 
+def explain_repacking(view: OrderView, number: int) -> tuple[str, str, str]:
+    """Like `explain`, for a parcel that changed or was cancelled after it was recorded as packed."""
+    parcel = view.fulfillments[number]
+    unpack = f"orderwright parcels unpack {shell_quote_id(view.order_id)} --parcel {number}"
+    if parcel.stood_down:
+        problem = f"Parcel {number} is packed with {format_units(parcel.packed)}, but was cancelled"
+        return problem, f"Unpack it, put the units back, and record that on the Pack page. {_REPACK_END}", unpack
+    surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
+    steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
+    problem = f"Parcel {number} changed after it was packed: {' and '.join(steps)}"
+    return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", unpack
+
+
+_IF_IT_LEFT = "If it has left, report all units in it (orderwright parcels shipped --line)."
+_REPACK_END = f"Correct the stock if a count missed the units that you take out. {_IF_IT_LEFT}"
+_SWAP_ACTION = (
+    "Correct the contents, and the stock if a count missed the removed units. Then dismiss this item, or scan the "
+    f"parcel on the Pack page. {_IF_IT_LEFT}"
+)
 _SHORTAGE_ACTION = (
     "Look for the parcel. If it ships with these units, report all units in it (orderwright parcels shipped --line), "
     "so that they do not ship again. Otherwise, add any units that you unpack to the stock and dismiss this item."

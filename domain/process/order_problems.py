@@ -97,7 +97,8 @@ class Item(Struct, frozen=True, kw_only=True):
 
     `key` identifies the occurrence within the order. Dismissals store it, so its format must never change. `tag` is the
     short form for order lists. `action` is the next step in words, and `command` the CLI command for it. For money
-    owed, `debt` is its source, or the number of the failed refund.
+    owed, `debt` is its source, or the number of the failed refund. An item can be dismissed only if both
+    it and its kind are `dismissible`.
     """
 
     kind: Kind
@@ -108,6 +109,7 @@ class Item(Struct, frozen=True, kw_only=True):
     command: str
     amount: Money | None = None
     debt: Debt | int | None = None
+    dismissible: bool = True
 
 
 def order_items(view: OrderView) -> list[Item]:
@@ -280,7 +282,18 @@ def _first_sent(parcel: Fulfillment) -> tuple[Units, ...]:
 
 
 def _checks(view: OrderView) -> Iterator[Item]:
-    for number in view.fulfillments:
+    for number, parcel in view.fulfillments.items():
+        if parcel.needs_repacking():
+            problem, action, command = goods_checks.explain_repacking(view, number)
+            yield Item(
+                kind=Kind.PARCEL_CHECK,
+                key=f"check-{number}-packed",
+                tag=f"{'unpack' if parcel.stood_down else 'repack'} parcel {number}",
+                problem=problem,
+                action=action,
+                command=command,
+                dismissible=False,  # stock counts would keep relying on the outdated record
+            )
         for check in goods_checks.open_checks(view, number):
             if goods_checks.is_relevant(view, check):
                 problem, action, command = goods_checks.explain(view, check)

@@ -146,6 +146,8 @@ def _complete_waiting_parcels(
         if restored:
             event = fulfillments.UnitsRestored(units=restored, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=event))
+            not_in_box = subtract_units(restored, subtract_units(parcel.packed, parcel.units))
+            changes += request_check(view, number, "addition", not_in_box if parcel.packed else (), context)
         if new:
             joined = fulfillments.UnitsAdded(units=new, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=joined))
@@ -326,7 +328,8 @@ def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
         )
         if kept[parcel_id]:
             changes += _outdate_label(view, number, context)
-        # A fully cancelled parcel needs no check: a carrier scan of its label reveals whether it left.
+        # A fully cancelled parcel needs no check: a carrier scan of its label reveals whether it left. If it is
+        # recorded as packed, `needs_repacking` lists it.
         if parcel.may_be_packed() and (kept[parcel_id] or not isinstance(event, orders.LinesCancelled)):
             changes += request_check(view, number, "removal", removed, context)
     return changes + update_backorders(view, event.backorders, context)

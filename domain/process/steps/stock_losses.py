@@ -38,8 +38,9 @@ class Progress(IntEnum):
     LABELLED = 1
     WITHDRAWN = 2
     PICKING = 3
-    READY_FOR_PICKUP = 4
-    LOCKED = 5
+    PACKED = 4
+    READY_FOR_PICKUP = 5
+    LOCKED = 6
 
     def may_be_packed(self) -> bool:
         return Progress.WITHDRAWN <= self <= Progress.READY_FOR_PICKUP
@@ -49,8 +50,10 @@ def progress_of(view: OrderView, number: int) -> Progress:
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.open is not None or parcel.handed_over or parcel.pick:
         return Progress.LOCKED
-    if parcel.picking:
-        return Progress.READY_FOR_PICKUP if parcel.ready_for_pickup else Progress.PICKING
+    if parcel.picking and parcel.ready_for_pickup:
+        return Progress.READY_FOR_PICKUP
+    if parcel.packed or parcel.picking:
+        return Progress.PACKED if parcel.packed else Progress.PICKING
     return Progress.WITHDRAWN if parcel.may_be_packed() else Progress.LABELLED if parcel.tracking else Progress.PLANNED
 
 

@@ -91,7 +91,7 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
             effect=effect,
             details=[*(_unit_texts(effect.units) if has_many_lines and not explain else ()), *details],
             sections=list(explain(effect)) if explain else (),
-            warning=f"{warning} This cannot be undone.".strip(),
+            warning=f"{warning}{_notice(result)} This cannot be undone.".strip(),
             apply=lambda: run_command(context, command, success, action, effect),
         )
 
@@ -126,10 +126,14 @@ def _unit_texts(units: Sequence[Units]) -> list[str]:
     return [f"{item.quantity} {TIMES} {item.sku}" for item in units]
 
 
+def _notice(result: CommandResult) -> str:
+    return f" {result.notice[:1].upper()}{result.notice[1:]}." if result.notice else ""
+
+
 def _report(context: RequestContext, result: CommandResult, success: Redirect, action: str) -> Redirect:
     if result.refusal:
         raise CommandRefused(f"Too late: {result.refusal.reason}")
-    notice = f" {result.notice[:1].upper()}{result.notice[1:]}." if result.notice else ""
+    notice = _notice(result)
     if result.status is Status.NO_CHANGE and notice:
         return replace(success, message=f"Nothing changed.{notice}", is_warning=True)
     if result.status in _NOT_APPLIED:

@@ -20,6 +20,7 @@ from orderwright import commands as c
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.payments import SyncPayment
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
+from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain import outside
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.personal import CustomerIdentity, Person
@@ -29,8 +30,10 @@ ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", p
 MOVED = structs.replace(ADDRESS, street="2 Test Street")
 CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
 LID = c.NewLine(sku="lid", quantity=1, amount=700)
+PACK = PackParcel("o1", lines={1: 3, 2: 1})
 INTERNAL = {
     "StockBatch": "It has no data besides its commands, which are checked separately.",
+    "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
@@ -208,6 +211,8 @@ ROWS = [
             "export_exemption": "NOEEI 30.36",
         },
     ),
+    Row(picking, PACK, {"parcel": 2, "lines": {1: 3}}),
+    Row(then(picking, PACK), UnpackParcel("o1"), {"parcel": 2}),
     Row(pickup, c.MarkReadyForPickup("o1"), {"parcel": 2}),
     Row(pickup, c.MarkCollected("o1"), {"parcel": 2}),
     Row(

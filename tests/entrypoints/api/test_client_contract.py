@@ -22,6 +22,7 @@ from orderwright import (
     commands,
 )
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.application.submission import MAX_BYTES
 from orderwright.commands import KeyConflict, Money, Status
 from orderwright.domain import outside
@@ -334,6 +335,8 @@ def test_a_parcel_shows_store_pickup_and_its_readiness(client, shop):
     submit_pickup(shop)
     [parcel] = client.get_order("o1").parcels
     assert (parcel.pickup, parcel.status, parcel.tracking) == (True, "picking", None)
+    for request, event in ((PackParcel("o1", lines={1: 2}), "ParcelPacked"), (UnpackParcel("o1"), "ParcelUnpacked")):
+        assert client.execute(request).events == (event,)
     for command, status in ((commands.MarkReadyForPickup, "ready_for_pickup"), (commands.MarkCollected, "delivered")):
         client.execute(command("o1"))
         assert client.get_order("o1").parcels[0].status == status

@@ -1,0 +1,142 @@
+"""Commands that record what staff have put into a parcel's box."""
+
+from dataclasses import dataclass
+
+from orderwright.application.commands.command import CommandContext, Transition, as_units, with_skus
+from orderwright.application.commands.result import Effect
+from orderwright.application.commands.validation import Lines, checked_lines
+from orderwright.application.shipping.commands import ShipParcel, WarehouseReport
+from orderwright.application.shipping.pick_list import reason_not_to_ship
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, Record
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.goods_checks import CONTENT_CAUSES, is_packed, questioned_units
+from orderwright.domain.process.steps.context import Changes, on_fulfillment
+from orderwright.domain.process.steps.departures import require_parcel
+from orderwright.domain.values import by_line, subtract_units
+
+
+@dataclass(frozen=True, kw_only=True)
+class PackParcel(WarehouseReport):
+    """Record that a parcel on the pick list is packed, so that stock counts and order changes take it into account.
+
+    The command is refused unless `lines` are exactly the parcel's current contents and the parcel may ship. Pack a
+    parcel again after its contents have changed.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one.
+        lines: All quantities in the box by line number (from 1), such as `{1: 3, 2: 1}`.
+    """
+
+    operation = "packed"
+    records = (ParcelPacked,)
+
+    lines: Lines
+
+    def validate(self) -> dict[str, object]:
+        return {**super().validate(), "lines": checked_lines(self.lines or ())}
+
+    def stock_streams(self, _view: OrderView) -> set[str]:
+        return set()
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number = self._number(view)
+        parcel, units = require_parcel(view, number), as_units(view, self.lines)
+        if parcel.handed_over and by_line(units) == by_line(parcel.packed):
+            return ()
+        if reason := reason_not_to_pack(view, number):
+            raise CommandRefused(f"parcel {number} cannot be packed: {reason}")
+        if by_line(units) != by_line(parcel.units):
+            missing = subtract_units(parcel.units, units)
+            problem = f"the box lacks {format_units(missing)}" if missing else "the box has other units as well"
+            raise CommandRefused(
+                f"parcel {number} must contain exactly {format_units(parcel.units)}, but {problem}", field="lines"
+            )
+        packed = ParcelPacked(units=parcel.units, by=context.actor, at=context.now)
+        return () if is_packed(view, number) else on_fulfillment(view, number, Record(event=packed))
+
+    def effect(self, change: Transition) -> Effect:
+        units = by_line(change.find(ParcelPacked)[0].units)
+        return Effect(parcel=self._number(change.before), units=with_skus(change.before, units))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        events = earlier.find(ParcelPacked, self._stream(earlier.before))
+        return any(by_line(event.units) == by_line(as_units(earlier.before, self.lines)) for event in events)
+
+
+@dataclass(frozen=True, kw_only=True)
+class UnpackParcel(WarehouseReport):
+    """Record that a parcel's box is empty and its units are back on the shelf. This undoes `PackParcel`.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one, and it is not cancelled.
+    """
+
+    operation = "unpacked"
+    records = (ParcelUnpacked,)
+
+    def stock_streams(self, _view: OrderView) -> set[str]:
+        return set()
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number = self._number(view)
+        if require_parcel(view, number).has_left():
+            raise CommandRefused(f"parcel {number} has already left, so it cannot be unpacked")
+        unpacked = ParcelUnpacked(by=context.actor, at=context.now)
+        return on_fulfillment(view, number, Record(event=unpacked)) if can_unpack(view, number) else ()
+
+    def effect(self, change: Transition) -> Effect:
+        view, number = change.before, self._number(change.before)
+        return Effect(parcel=number, units=with_skus(view, by_line(view.fulfillments[number].packed)))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return bool(earlier.find(ParcelUnpacked, self._stream(earlier.before)))
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShipPackedParcel(ShipParcel):
+    """Ship a parcel that the packer still holds. Unlike a report of a past shipment, this can be refused.
+
+    `revision` is the `parcel_revision` that the packer saw.
+    """
+
+    revision: str
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        require_unchanged(view, self._number(view), self.revision)
+        return super().decide(view, context)
+
+
+def reason_not_to_pack(view: OrderView, number: int) -> str:
+    """Return why staff must not pack or ship a parcel now, or an empty string."""
+    parcel = view.fulfillments[number]
+    if parcel.has_left():
+        return "the parcel was already collected" if parcel.is_pickup() else "the parcel has already shipped"
+    if reason := reason_not_to_ship(view, number):
+        return reason
+    return "" if parcel.picking and parcel.may_be_packed() else "the parcel is not on the pick list"
+
+
+def can_unpack(view: OrderView, number: int) -> bool:
+    """Return whether the parcel is recorded as packed, or staff were asked to look into its box."""
+    parcel = view.fulfillments[number]
+    return not parcel.has_left() and bool(parcel.packed or questioned_units(view, number, *CONTENT_CAUSES))
+
+
+def parcel_revision(view: OrderView, number: int) -> str:
+    """Return a text that changes with the parcel's label and address and, after its slash, with the contents."""
+    parcel = view.fulfillments[number]
+    return f"{parcel.labels}.{view.order.address}/" + ".".join(f"{u.line}x{u.quantity}" for u in parcel.units)
+
+
+def require_unchanged(view: OrderView, number: int, revision: str) -> None:
+    """Raise `CommandRefused` unless the parcel is packed, may leave, and is still as the packer saw it."""
+    if reason := reason_not_to_pack(view, number):
+        raise CommandRefused(reason)
+    if not is_packed(view, number):
+        raise CommandRefused("the parcel is not packed with its current contents")
+    if revision != parcel_revision(view, number):
+        raise CommandRefused("the parcel's label, address or contents have changed; do not use the earlier label")
