@@ -55,10 +55,11 @@ class SenderSettings(BaseModel):
 
 
 class ProductSettings(BaseModel):
-    """The weight of one unit, and its customs data."""
+    """The weight of one unit, its customs data, and the barcode that packers scan."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     weight_g: Grams = 0
     hs_code: Annotated[str, Field(pattern=HS_CODE_PATTERN)] | None = None
     origin_country: _Country | None = None
+    barcode: Annotated[str, Field(pattern=r"^[!-~]([ -~]{0,126}[!-~])?$")] | None = None

@@ -78,6 +78,7 @@ _EXPECTED_FORMATS = {
     "risk_service": "none, rules, an http(s):// URL or package.module:factory",
     "easypost_label_size": "a size in inches, such as 4x6",
     "hs_code": "6, 8 or 10 digits, such as 691200",
+    "barcode": '1 to 128 ASCII characters in quotes, such as "4006381333931"',
     "projections": "module:Class, such as shop.reports:DailyRevenue",
     "otlp_endpoint": "an http(s):// URL without credentials, such as http://127.0.0.1:4318",
     "custom_steps": "module:name, such as shop.steps:erp_step",
@@ -267,7 +268,9 @@ class Settings(BaseModel):
     )
     ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
     products: dict[str, ProductSettings] = Field(
-        {}, description="weight_g, hs_code and origin_country for labels, by SKU; the SKU * gives the defaults"
+        {},
+        description="by SKU: weight_g, hs_code and origin_country for labels, and barcode for packing; the SKU * gives "
+        "the defaults for labels",
     )
     packaging_weight_g: Grams = Field(0, description="weight of the packaging in grams, added to each parcel's weight")
     parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(

@@ -19,6 +19,7 @@ from tests.waiting import await_that
 STOCK_CSV = "warehouse,sku,quantity\nMAIN,TEA,100\nMAIN,MUG,100\nMAIN,JUG,80\n"
 SETTINGS = {
     "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
+    "ORDERWRIGHT_PRODUCTS": '{"MUG": {"barcode": "036000291452"}}',
     "ORDERWRIGHT_RETRIES": "risk:attempts=1",
 }
 RISK_IS_DOWN = {"faults_of": {"risk": {"error_before": 1.0}}}

@@ -44,6 +44,7 @@ NAVIGATION: Mapping[str, str] = {
     "attention": "Home",
     "orders": "Orders",
     "warehouse": "Warehouse",
+    "pack": "Pack",
     "returns": "Returns",
     "dead_letters": "Dead letters",
     "pipeline": "Pipeline",
