@@ -7,6 +7,7 @@ the mark can still be 0 in a process that has just started. The readers in this 
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from datetime import datetime
 from difflib import get_close_matches
 from time import monotonic, sleep
 
@@ -40,6 +41,11 @@ class LogReader:
             self.end = wait_for_position(store.head(), store.low_water_mark)
         else:
             self.end = min(up_to, wait_for_position(min(up_to, store.head()), store.low_water_mark))
+
+    def position_before(self, since: datetime) -> int:
+        """Return the `after` that skips no event recorded at `since` or later. Some older events can follow it."""
+        positions = self._store.period_positions(since)
+        return min(positions.start - 1, self.end) if positions else self.end
 
     def pages(
         self, category: str | None = None, *, after: int = 0, size: int = PAGE

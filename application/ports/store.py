@@ -146,6 +146,14 @@ class EventReader(Protocol):
         """Return the events after a position in global order, up to the low-water mark at most."""
         ...
 
+    def period_positions(self, since: datetime, until: datetime | None = None) -> range:
+        """Return the smallest range of positions that contains every visible event of a period, including both ends.
+
+        The range can also contain events of other times, because `recorded_at` can decrease. It is final only up to a
+        low-water mark that was read before this call. The cost depends on the period, not on the length of the log.
+        """
+        ...
+
     def low_water_mark(self) -> int:
         """Return a position at or below which no new event can appear; 0 while the first appends are in progress."""
         ...

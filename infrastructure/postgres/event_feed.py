@@ -1,9 +1,10 @@
 """Reads filtered events from the PostgreSQL event log, and stores how far each subscriber has read."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
 from orderwright.application.ports.event_feed import EventFilter, FeedPage, Guard, SubscriptionStatus
+from orderwright.application.ports.store import EventReader
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, Database, transaction
 from orderwright.infrastructure.postgres.event_rows import decode_rows
@@ -22,10 +23,11 @@ _READ_ORDER = _SQL["read"].replace(b"{source}", b"events_of_orders(ARRAY[%(order
 class PostgresEventFeed:
     """Implements `EventFeed`. Not thread-safe."""
 
-    def __init__(self, database: Database, low_water_mark: Callable[[], int]) -> None:
+    def __init__(self, database: Database, store: EventReader) -> None:
         self._database = database
-        self._low_water_mark = low_water_mark
+        self._store = store
         self._mark = 0
+        self._period: tuple[EventFilter, int, range] | None = None
         with database.connection() as connection:
             self._timeline = timeline_of(connection)
 
@@ -36,9 +38,10 @@ class PostgresEventFeed:
 
     def read(self, matching: EventFilter, after: int, up_to: int | None) -> FeedPage:
         if self._mark <= after < self.head():  # skip the query of pg_locks while there are no new events
-            self._mark = self._low_water_mark()
+            self._mark = self._store.low_water_mark()
         end = self._mark if up_to is None else min(self._mark, up_to)
-        if not matching.order_id:
+        if not matching.order_id and after < end:
+            after, end = self._narrow(matching, after, end)
             end = min(end, after + MAX_SCANNED)
         if end <= after:
             return FeedPage((), after)
@@ -78,6 +81,17 @@ class PostgresEventFeed:
     def subscriptions(self) -> Sequence[SubscriptionStatus]:
         with self._connection() as connection:
             return [SubscriptionStatus(*row) for row in connection.execute(_SQL["list"])]
+
+    def _narrow(self, matching: EventFilter, after: int, end: int) -> tuple[int, int]:
+        """Skip the positions before and after the filter's period, as far as the log was complete at the first read."""
+        if matching.since is None:
+            return after, end
+        if self._period is None or self._period[0] != matching:
+            self._period = matching, self._mark, self._store.period_positions(matching.since, matching.until)
+        _, complete, positions = self._period
+        if after + 1 >= positions.stop:
+            return max(after, min(complete, end)), end
+        return max(after, min(positions.start - 1, complete, end)), min(positions.stop - 1, end)
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:

@@ -39,6 +39,8 @@ from orderwright.infrastructure.postgres.watermark import LowWaterMark
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 from orderwright.infrastructure.postgres_failover import timeline_of
 
+PERIOD_CHUNK = 500_000  # index entries per statement, so that a long period cannot reach the statement timeout
+
 _SQL = load("events")
 _DETECT_TIMELINE_CHANGE = load("job_queue")["detect_timeline_change"]
 _MAX_APPEND_ATTEMPTS = 4
@@ -122,9 +124,20 @@ class PostgresStore(PostgresJobQueue):
         with self._database.connection() as connection:
             return decode_rows(connection.execute(statement, arguments, binary=True))
 
+    def period_positions(self, since: datetime, until: datetime | None = None) -> range:
+        found: list[int] = []
+        while True:
+            arguments = {"since": since, "until": until, "limit": PERIOD_CHUNK}
+            with self._database.connection() as connection:
+                [(first, last, latest, count)] = connection.execute(_SQL["period_chunk"], arguments, prepare=False)
+            found += [first, last] if count else []
+            if count < PERIOD_CHUNK:
+                return range(min(found), max(found) + 1) if found else range(0)
+            since = latest.astimezone(UTC) + timedelta.resolution
+
     def open_feed(self) -> PostgresEventFeed:
         """Open the event feed on the current database timeline."""
-        return PostgresEventFeed(self._database, self.low_water_mark)
+        return PostgresEventFeed(self._database, self)
 
     def low_water_mark(self) -> int:
         with self._mark_lock, self._database.connection() as connection:

@@ -74,6 +74,11 @@ class MemoryStore(MemoryJobQueue):
         with self._changes.atomic():
             return self._log.read_all(after, up_to, limit, category)
 
+    def period_positions(self, since: datetime, until: datetime | None = None) -> range:
+        events = self.read_all(after=0, limit=self.head())
+        found = [row.position for row in events if since <= row.recorded_at <= (until or row.recorded_at)]
+        return range(found[0], found[-1] + 1) if found else range(0)
+
     def low_water_mark(self) -> int:
         with self._changes.atomic():
             return self._log.last_position()

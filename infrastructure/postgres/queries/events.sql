@@ -49,6 +49,15 @@ WHERE e.position > %(after)s AND e.position <= %(up_to)s AND e.stream LIKE %(pat
 ORDER BY e.position
 LIMIT %(limit)s
 
+-- One chunk of the index `events_by_time`. The subquery also keeps the planner from finding the minimum by a scan of
+-- the primary key from the oldest event.
+-- name: period_chunk
+SELECT min(e.position), max(e.position), max(e.recorded_at), count(*)
+FROM (
+    SELECT p.position, p.recorded_at FROM events p
+    WHERE p.recorded_at BETWEEN %(since)s AND coalesce(%(until)s::timestamptz, 'infinity')
+    ORDER BY p.recorded_at FETCH FIRST %(limit)s ROWS WITH TIES) AS e
+
 -- name: head
 SELECT coalesce((SELECT e.position FROM events e ORDER BY e.position DESC LIMIT 1), 0)
 

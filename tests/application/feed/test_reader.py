@@ -2,12 +2,13 @@
 
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from itertools import islice
+from datetime import UTC, datetime, timedelta
+from itertools import combinations_with_replacement, islice
 from random import Random
 
 import pytest
 
-from orderwright.application.feed.reader import read_pages
+from orderwright.application.feed.reader import LogReader, read_pages
 from orderwright.application.ports.event_feed import EventFilter
 from orderwright.domain.errors import StoreUnavailable
 from tests.contracts.store_helpers import append_request, texts
@@ -76,3 +77,30 @@ def test_a_filter_reads_past_pages_without_matches(store):
     at = store.read_all(after=0)[12].recorded_at
     assert texts(events_in(read_pages(store.open_feed(), EventFilter(since=at, until=at)))) == ["12"]
     assert texts(events_in(read_pages(store.open_feed(), EventFilter(order_id="1")))) == ["1"]
+
+
+def test_a_period_equals_a_full_scan_although_the_clock_jumps_back(store, monkeypatch):
+    monkeypatch.setattr("orderwright.infrastructure.postgres.store.PERIOD_CHUNK", 2)
+    times = [datetime(2030, 1, 1, tzinfo=UTC) + timedelta(microseconds=number) for number in range(7)]
+    for number, index in enumerate([1, 1, 5, 1, 2, 3, 3, 3, 4, 4, 4, 4, 4, 4, 2, 5, 4]):
+        with store.transaction() as transaction:
+            transaction.connection.execute(f"ALTER TABLE events ALTER recorded_at SET DEFAULT '{times[index]}'")
+            append(transaction, str(number))
+    log = store.read_all(after=0)
+    for since, until in combinations_with_replacement(times, 2):
+        for after in (0, 6):
+            pages = read_pages(store.open_feed(), EventFilter(since=since, until=until), after=after)
+            assert events_in(pages) == [row for row in log[after:] if since <= row.recorded_at <= until]
+    assert [LogReader(store).position_before(at) for at in times] == [0, 0, 2, 2, 2, 2, 17]
+
+
+def test_a_period_includes_events_that_commit_after_the_first_read(store):
+    append(store, "old")
+    matching = EventFilter(since=store.read_all(after=0)[0].recorded_at + timedelta.resolution)
+    pages = read_pages(store.open_feed(), matching, follow=True)
+    assert events_in(islice(pages, 1)) == []
+    with store.transaction() as slow:
+        append(slow, "slow")
+        append(store, "fast")
+        assert events_in(islice(pages, 2)) == []
+    assert texts(events_in(islice(pages, 3))) == ["slow", "fast"]
