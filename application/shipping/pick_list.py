@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
-from orderwright.application.ports.encryption import Decryptor
+from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor, KeyStore
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
@@ -16,6 +16,7 @@ from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.surplus import owed_surplus
 from orderwright.domain.values import Address, Units, by_line
 
@@ -29,6 +30,7 @@ class PickListEntry(NamedTuple):
     """One parcel. `goods` holds (line, SKU, name, quantity). `to` is None if the address is redacted or erased.
 
     `bundles` holds the same for the parcel's bundles, followed by the line numbers of their components in `goods`.
+    `texts` holds (line, SKU, personalization). A bundle's text is on the bundle's line.
     """
 
     order_id: str
@@ -43,13 +45,15 @@ class PickListEntry(NamedTuple):
     pickup: bool
     bundles: Sequence[tuple[int, str, str, int, list[int]]] = ()
     paper_forms: int = 0
+    texts: Sequence[tuple[int, str, str]] = ()
+    gift_message: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PickListQuery:
     store: EventReader
     models: ReadModels
-    keys: Callable[[], Decryptor]
+    keys: Callable[[], KeyStore]
 
     def waiting(
         self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False, ready: bool = False
@@ -65,8 +69,7 @@ class PickListQuery:
             views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
             for order_id, number, _ in page:
                 view = views[order_id]
-                parcel = view.fulfillments[number]
-                if parcel.picking and parcel.ready_for_pickup == ready and not reason_not_to_ship(view, number):
+                if is_listed(view, number, ready=ready):
                     yield pick_list_entry(view, number, keys)
                     limit -= 1
             after = (page[-1][2], page[-1][1])
@@ -86,6 +89,12 @@ class PickListQuery:
         if parcel is None or parcel.created is None:
             raise CommandRefused(f"order {decode_id(order_id)} has no parcel {number}")
         return pick_list_entry(view, number, REDACTED)
+
+
+def is_listed(view: OrderView, number: int, *, ready: bool = False) -> bool:
+    """Return whether a parcel waits to be shipped or, with `ready`, collected."""
+    parcel = view.fulfillments[number]
+    return parcel.picking and parcel.ready_for_pickup == ready and not reason_not_to_ship(view, number)
 
 
 def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - one case per reason
@@ -117,6 +126,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
     texts = placed.line_texts(person)
     names = {n.number: " ".join(filter(None, (n.name, texts.get(n.bundle or n.number)))) for n in placed.lines}
     quantities = by_line(goods or parcel.units)
+    ordered = {line.bundle or line.number for line in placed.lines if quantities[line.number]}
     return PickListEntry(
         order_id=decode_id(view.order_id),
         parcel=number,
@@ -134,4 +144,29 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
             if (count := bundle.whole_in(quantities))
         ],
         paper_forms=parcel.paper_forms if parcel.tracking else 0,
+        texts=[
+            (line.number, decode_id(line.sku), texts[line.number])
+            for line in placed.ordered_lines()
+            if line.number in ordered and texts.get(line.number)
+        ],
+        gift_message=person.gift_message if person else "",
     )
+
+
+def packing_entry(view: OrderView, number: int, keys: Decryptor, *, reveal: bool) -> PickListEntry:
+    """Describe a parcel with its personalization and gift message, but without other personal data.
+
+    Without `reveal`, a placeholder stands for each text, so the entry shows only that there is one.
+    """
+    full = pick_list_entry(view, number, keys)
+    return pick_list_entry(view, number, REDACTED)._replace(
+        texts=[(line, sku, text if reveal else REDACTED_PLACEHOLDER) for line, sku, text in full.texts],
+        gift_message=full.gift_message and (full.gift_message if reveal else REDACTED_PLACEHOLDER),
+    )
+
+
+def order_texts(view: OrderView, keys: Decryptor) -> tuple[dict[int, str], str]:
+    """Return an order's personalization by line number, and its gift message. Both are empty after an erasure."""
+    placed = require_placed(view)
+    person = keys.decrypt_person(placed.person)
+    return placed.line_texts(person), person.gift_message if person else ""

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.application.shipping.pick_list import PickListQuery
+    from orderwright.application.shipping.pick_list_pages import PickListPages
 
 STALL_TTL_S = 10.0
 
@@ -107,6 +108,13 @@ class Queries:
             models=self._storage.read_models().on_primary(),
             keys=self._storage.display_key_store,
         )
+
+    @property
+    @once
+    def pick_list_pages(self) -> "PickListPages":
+        from orderwright.application.shipping.pick_list_pages import PickListPages
+
+        return PickListPages(self.pick_list, self._storage.store().order_versions)
 
     @property
     @once

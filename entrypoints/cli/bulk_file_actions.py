@@ -37,10 +37,11 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     dry_run: bool,
     duplicate: str = "",
     label: Callable[[R], str] = lambda row: row.location,
+    rejected: str = "rejected",
 ) -> int:
     """Execute each row and return the exit code. A row with the status `too_late` counts as rejected.
 
-    A dry run prints the effect of every row.
+    A dry run prints the effect of every row. `rejected` is the summary's word for rejected rows.
     """
     applied = unchanged = messages = 0
     with progress(summary) as show:
@@ -63,7 +64,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     if messages > MAX_MESSAGES:
         cli.echo(f"... and {messages - MAX_MESSAGES} more messages not shown")
     succeeded = applied + unchanged
-    others = {"unchanged": unchanged, "rejected": len(rows) - succeeded}
+    others = {"unchanged": unchanged, rejected: len(rows) - succeeded}
     details = "".join(f", {count} {name}" for name, count in others.items() if count)
     cli.echo(f"{'dry run: ' if dry_run else ''}{applied} of {len(rows)} {summary}{details}")
     if succeeded == len(rows):

@@ -129,13 +129,20 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     for title, key, columns in _SECTIONS:
         if formatted[key]:
             print(f"\n{title}")
-            cli.rows(formatted[key], [*columns, "edited"] if key == "lines" and order["edits"] else columns)
+            cli.rows(formatted[key], [*columns, *_optional_columns(order)] if key == "lines" else columns)
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(order["attention"])
     cli.echo(order["why"])
     if order["stalled"]:
         cli.echo(f"stalled: {order['stalled']}")
+
+
+def _optional_columns(order: Mapping[str, Any]) -> Iterator[str]:
+    if any(line["personalization"] for line in order["lines"]):
+        yield "personalization"
+    if order["edits"]:
+        yield "edited"
 
 
 _STATUS_FIELDS = ("outcome", "payment", "fulfillment", "holds")
@@ -156,19 +163,26 @@ _SECTIONS = (
 def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
     from orderwright.application.queries.order_edits import edit_summaries, line_changes
+    from orderwright.application.shipping.pick_list import order_texts
     from orderwright.domain.process.edits import revision
     from orderwright.domain.process.steps.context import require_placed
 
     order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     edited = line_changes(order.view)
+    texts, _ = order_texts(order.view, runtime.queries.pick_list.keys())
     return {
         **asdict(order.summary),
         "holds": list(dict.fromkeys(order.summary.holds)),
         "hold_details": [_hold_row(hold) for hold in order.view.order.holds.values()],
         "person": order.person,
         "lines": [
-            {**structs.asdict(line), "sku": decode_id(line.sku), "edited": edited.get(line.number, "")}
+            {
+                **structs.asdict(line),
+                "sku": decode_id(line.sku),
+                "edited": edited.get(line.number, ""),
+                "personalization": texts.get(line.number, ""),
+            }
             for line in order.lines
         ],
         "components": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.components],

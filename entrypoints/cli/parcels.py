@@ -2,17 +2,22 @@
 
 import re
 from datetime import UTC
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute, parse_lines, report
 
 if TYPE_CHECKING:
+    from orderwright.application.commands.result import CommandResult
+    from orderwright.application.shipping.batch_shipping import PlannedShipment
     from orderwright.application.shipping.pick_list import PickListEntry
     from orderwright.domain.values import Address
 
@@ -21,7 +26,7 @@ app = group("parcels", "List parcels to pick, print labels and packing slips, an
 Number = Annotated[
     int | None, typer.Option("--parcel", help="parcel number; required if the order has more than one parcel")
 ]
-COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due"]
+COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due", "special"]
 
 
 @command(app, "list", data=True)
@@ -51,13 +56,22 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     if for_table:
         goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in entry.goods)
         service = entry.service + (", paper customs form" if entry.paper_forms else "")
-        return {**row, "goods": goods, "to": _address(entry.to), "service": service}
+        return {**row, "goods": goods, "to": _address(entry.to), "service": service, "special": _special(entry)}
     items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
     to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
     bundles = [
         dict(zip(("line", "sku", "name", "quantity", "components"), item, strict=True)) for item in entry.bundles
     ]
-    return {**row, "goods": items, "to": to, "bundles": bundles}
+    texts = [dict(zip(("line", "sku", "text"), item, strict=True)) for item in entry.texts]
+    return {**row, "goods": items, "to": to, "bundles": bundles, "texts": texts}
+
+
+def _special(entry: "PickListEntry") -> str:
+    """Describe what the packer must not overlook."""
+    parts = ["EXPRESS"] if entry.service == "express" else []
+    parts += [f"BUNDLE {quantity} x {sku}" for _, sku, _, quantity, _ in entry.bundles]
+    parts += [f'PERSONALIZED {sku}: "{text}"' for _, sku, text in entry.texts]
+    return "; ".join([*parts, f'GIFT: "{entry.gift_message}"'] if entry.gift_message else parts)
 
 
 def _address(to: "Address | None") -> str:
@@ -73,7 +87,17 @@ def _address(to: "Address | None") -> str:
 def shipped(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
-    order_id: OrderId,
+    order_id: Annotated[
+        list[str] | None, typer.Argument(metavar="[ORDER]...", help="order IDs; omit with --file", show_default=False)
+    ] = None,
+    file: Annotated[
+        Path | None,
+        typer.Option(
+            help="CSV file with the columns `order_id` and `tracking`, and optionally `carrier` and `parcel`",
+            exists=True,
+            dir_okay=False,
+        ),
+    ] = None,
     parcel: Number = None,
     tracking: Annotated[
         str, typer.Option(help="the tracking number, if it differs from the one on the shipping label")
@@ -92,11 +116,23 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Report a parcel as shipped. Workers then charge and notify the customer, and track the parcel."""
+    """Report parcels as shipped. Workers then charge and notify the customers, and track the parcels.
+
+    With several orders or --file, the command ships only whole parcels that are on the pick list. It skips every other
+    parcel, such as a held or cancelled one, prints the reason, and exits with code 4, or 3 if it skipped them all.
+    With one order, it records what you report, even for a held or cancelled parcel.
+    """
     from orderwright.application.shipping.commands import ShipParcel
 
+    orders = [checked_id(text) for text in order_id or ()]
+    if bool(orders) == (file is not None):
+        raise Usage("specify either ORDER, once or several times, or --file")
+    if len(orders) != 1:
+        if parcel is not None or tracking or line or correct:
+            raise Usage("--parcel, --tracking, --line and --correct need exactly one ORDER")
+        return _ship_batch(cli, orders, file, carrier, key=key, dry_run=dry_run)
     request = ShipParcel(
-        checked_id(order_id),
+        orders[0],
         parcel=parcel,
         tracking=tracking,
         carrier=carrier,
@@ -104,6 +140,38 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         correct=correct,
     )
     return execute(cli, request, key=key, dry_run=dry_run)
+
+
+def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *, key: str, dry_run: bool) -> int:
+    from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
+    from orderwright.application.shipping.shipment_csv import read_shipments
+
+    shipments = [Shipment(order_id=order_id, carrier=carrier) for order_id in dict.fromkeys(orders)]
+    if file is not None:
+        shipments, warnings = read_shipments(file, carrier)
+        for warning in warnings:
+            cli.echo(warning)
+    effects = []
+    with cli.runtime() as runtime:
+        shipper = BatchShipper(handler=runtime.handler(dry_run=dry_run), actor=current_actor(), key=key)
+
+        def ship(plan: "PlannedShipment") -> "CommandResult":
+            result = shipper.ship(plan, dry_run=dry_run)
+            effects.append(result.effect)
+            return result
+
+        code = execute_rows(
+            cli,
+            shipper.plan(shipments),
+            ship,
+            summary="parcels shipped",
+            dry_run=dry_run,
+            label=lambda plan: ": ".join(filter(None, (plan.location, plan.shipment.name))),
+            rejected="skipped",
+        )
+    if totals := describe_totals(effects):
+        cli.echo(f"{'dry run: ' if dry_run else ''}in total: {', '.join(totals)}")
+    return code
 
 
 @command(app, "ready")

@@ -28,6 +28,7 @@ from orderwright.infrastructure.postgres.database import (
 from orderwright.infrastructure.postgres.event_feed import PostgresEventFeed
 from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
+from orderwright.infrastructure.postgres.order_versions import order_versions
 from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
@@ -64,6 +65,7 @@ class PostgresStore(PostgresJobQueue):
         self.label_files = partial(PostgresLabelFiles, self._database)
         self.person_keys = PostgresPersonKeys(self._connection)
         self.outgoing_webhooks = PostgresOutgoingWebhooks(self._database)
+        self.order_versions = partial(order_versions, self._database)
         self.audit_tables = PostgresAuditTables(self._database)
         self.webhooks = PostgresWebhookInbox(self._connection)
         self.restores = PostgresRestores(self._database)

@@ -18,7 +18,7 @@ MAX_TABS = 60
 
 
 class DashboardDriver:
-    """Drives the dashboard at the startup link `address`. `beside` selects a list item by the text of a link in it."""
+    """Drives the dashboard at the startup link `address`. `beside` selects a list item or row by the text of a link in it."""
 
     def __init__(self, browser: Chrome, address: str) -> None:
         self.browser = browser
@@ -132,7 +132,7 @@ class DashboardDriver:
 
 
 def _entry(link: str) -> str:
-    return f"//li[.//a[normalize-space()='{link}']]" if link else ""
+    return f"//*[self::li or self::tr][.//a[normalize-space()='{link}']]" if link else ""
 
 
 def _button(name: str, beside: str) -> str:

@@ -171,3 +171,19 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.confirm(f"Ship 1 {TIMES} SHIRT-L and capture EUR 25.00")
     ledger = [shop.ledger(table, "SIZE") for table in ("authorizations", "captures", "voids", "refunds")]
     assert (ledger, shop.on_hand("SHIRT-M"), shop.on_hand("SHIRT-L")) == ([[2500], [2500], [], []], 10, 9)
+
+
+def test_filtered_parcels_are_selected_and_shipped_with_one_confirmation(shop, user):
+    shop.receive("VASE")
+    shop.process_orders("BATCH-1", "BATCH-2", sku="VASE")
+    user.click_link("Warehouse")
+    user.expand("Filters")
+    user.fill("vase", "SKU")
+    user.click_button("Apply filter")
+    user.wait_for_text("SKU: vase")
+    user.browser.find_element("css selector", "[data-select-all]").click()
+    user.click_button("Ship selected\N{NO-BREAK SPACE}(2)")
+    user.wait_for_text("Ship 2 parcels", "Capture EUR 10.00")
+    user.click_button("Confirm")
+    user.wait_for_text("Shipped 2 parcels.", "No parcels match these filters.")
+    assert [shop.ledger("captures", order_id) for order_id in ("BATCH-1", "BATCH-2")] == [[500], [500]]

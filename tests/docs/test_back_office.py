@@ -177,6 +177,18 @@ def test_staff_list_print_and_ship_parcels(shop):
 
 
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_staff_see_personalization_and_ship_several_parcels(shop):
+    shop.submit("WEB-2005", "WEB-2006")
+    shop.submit("WEB-2007", lines=[{**LINES[0], "text": "For Mum"}, LINES[1]], gift_message="Enjoy", service="express")
+    assert 'EXPRESS; PERSONALIZED CUP-BLUE: "For Mum"; GIFT: "Enjoy"' in shop.run("parcels list")
+    assert "For Mum" in shop.run("orders show WEB-2007")
+    Path("shipped.csv").write_text("order_id,tracking,carrier\nWEB-2007,1Z 999 AA1,UPS\n", encoding="utf-8")
+    for start in ("WEB-2005", "--file"):
+        shop.run(WAREHOUSE.span(f"orderwright parcels shipped {start}"))
+    assert [shop.order(f"WEB-200{number}").captured for number in (5, 6, 7)] == [3500] * 3
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
 def test_cancelled_parcels_that_left_are_charged_or_taken_back_even_after_an_erasure(shop):
     [report] = WAREHOUSE.shell_blocks_under("Report a parcel that left anyway")
     for order_id in ("WEB-2004", "A-1001"):

@@ -27,6 +27,8 @@ from orderwright.application.queries.order_edits import edit_summaries, line_cha
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
+from orderwright.application.shipping.pick_list import order_texts
+from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.application.submission import parse_ship_to
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
@@ -84,9 +86,13 @@ def show(context: RequestContext, order_id: str) -> Page:
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
     view = order.view
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
+    texts, gift_message = order_texts(view, context.services.runtime.queries.pick_list.keys())
     data = {
         "order": order.summary,
         "detail": order,
+        "texts": {line: text if revealed else "" for line, text in texts.items() if text},
+        "packing": {number: packing(parcel) for number, parcel in view.fulfillments.items()},
+        "is_gift": bool(gift_message),
         "changes": changes(before, order) if as_of else [],
         "actions": [] if as_of else _possible_actions(order),
         "cancelled": by_line(as_ordered(require_placed(view).bundles, view.order.cancelled)),

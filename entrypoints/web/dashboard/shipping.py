@@ -1,15 +1,13 @@
-"""Dashboard pages for warehouse staff: the pick list, parcel reports, shipping labels and packing slips."""
+"""Dashboard pages for warehouse staff: the parcel page, parcel reports, shipping labels and packing slips."""
 
 import re
-from collections import Counter
 from functools import partial
-from typing import Any
 
 from werkzeug import Response
 
 from orderwright.application.commands.result import Status
 from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.shipping.batch_types import FILE_SUFFIXES, Selection
+from orderwright.application.shipping.batch_types import FILE_SUFFIXES, PrintBatch, Selection
 from orderwright.application.shipping.commands import (
     MarkCollected,
     MarkReadyForPickup,
@@ -18,47 +16,41 @@ from orderwright.application.shipping.commands import (
     ShipParcel,
 )
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
-from orderwright.application.shipping.pick_list import PickListEntry, pick_list_entry, reason_not_to_ship
+from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
+from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.steps.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
+from orderwright.entrypoints.web.dashboard import batch_shipping
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
+from orderwright.entrypoints.web.dashboard.pick_list import (
+    index,
+    list_parameters,
+    log_texts,
+    parcel_row,
+    requested_page,
+    shows_texts,
+)
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
-PAGE_SIZE = 50
-MAX_READY = 500
 _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
-
-
-def index(context: RequestContext) -> Page:
-    """Show the pick list, oldest first and without addresses."""
-    runtime, warehouse = context.services.runtime, context.query_param("warehouse")
-    parcels = [_row(parcel) for parcel in runtime.queries.pick_list.waiting(warehouse=warehouse, limit=PAGE_SIZE)]
-    totals = Counter[tuple[str, str, str]]()
-    for parcel in parcels:
-        for line in parcel["goods"]:
-            totals[parcel["warehouse"], line["sku"], line["name"]] += line["quantity"]
-    data = {
-        "parcels": parcels,
-        "ready": [_row(p) for p in runtime.queries.pick_list.waiting(warehouse=warehouse, limit=MAX_READY, ready=True)],
-        "totals": sorted(totals.items()),
-        "warehouse": warehouse,
-        "warehouses": [configured.id for configured in runtime.settings.warehouses],
-        "now": runtime.queries.now(),
-        "has_more": len(parcels) == PAGE_SIZE,
-    }
-    return Page("warehouse.html", data)
 
 
 def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
     """Show a parcel and its next action. Scanning a packing slip opens this page."""
-    view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
+    query = context.services.runtime.queries.pick_list
+    view = query.order(parse_id(order_id))
+    state = require_parcel(view, number)
+    entry = packing_entry(view, number, query.keys(), reveal=shows_texts(context))
+    log_texts(context, [entry])
     data = {
-        "state": require_parcel(view, number),
-        "parcel": _row(pick_list_entry(view, number, REDACTED)),
+        "state": state,
+        "parcel": parcel_row(entry),
+        "packing": packing(state),
+        "shows_texts": shows_texts(context),
         "warning": reason_not_to_ship(view, number),
     }
     return Page("parcel.html", data)
@@ -67,7 +59,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
     """Show the form for a short pick, a pickup or the label details."""
     parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
-    return Page(f"forms/{name}.html", {"parcel": _row(parcel)})
+    return Page(f"forms/{name}.html", {"parcel": parcel_row(parcel)})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
@@ -77,8 +69,8 @@ def shipped_form(name: str, context: RequestContext, number: int, order_id: str)
     parcel = pick_list_entry(view, number, REDACTED, state.reportable_units())
     components = {line for bundle in parcel.bundles for line in bundle[4]}
     goods = [line for line in parcel.goods if line[0] not in components] + [bundle[:4] for bundle in parcel.bundles]
-    lines = _row(parcel._replace(goods=sorted(goods)))["goods"]
-    return Page(f"forms/{name}.html", {"parcel": _row(parcel), "state": state, "lines": lines})
+    lines = parcel_row(parcel._replace(goods=sorted(goods)))["goods"]
+    return Page(f"forms/{name}.html", {"parcel": parcel_row(parcel), "state": state, "lines": lines})
 
 
 def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -146,11 +138,6 @@ def _repeats_another_form(context: RequestContext, command: ReportShortPick) -> 
     return is_duplicate("") and not is_duplicate(idempotency_key(context.request))
 
 
-def _row(parcel: PickListEntry) -> dict[str, Any]:
-    names = ("number", "sku", "name", "quantity")
-    return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
-
-
 def _confirm(
     context: RequestContext,
     command: ShipParcel | ReportShortPick | MarkReadyForPickup | MarkCollected,
@@ -159,15 +146,21 @@ def _confirm(
     warning: str = "",
 ) -> ViewResult:
     subject = f"Parcel {command.parcel} of order {command.order_id}"
-    done = Redirect(f"{subject} {outcome}.", "warehouse", {"warehouse": context.request.form.get("warehouse") or None})
+    done = Redirect(f"{subject} {outcome}.", "warehouse", list_parameters(context))
     return confirm_command(context, command, done, subject=subject, action=action, warning=warning)
 
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:
     """Serve the `labels`, customs `forms` or `slips` of the selected parcels, or else of the pick list page."""
-    if parcels := context.request.args.getlist("parcel"):
-        return _print(kind, context, Selection(parcels=parcels))
-    return _print(kind, context, Selection(pick_list=True, warehouse=context.query_param("warehouse"), limit=PAGE_SIZE))
+    parcels = context.request.args.getlist("parcel") or [
+        f"{entry.order_id}/{entry.parcel}"
+        for entry, _, needs_label in requested_page(context).parcels
+        if {"labels": needs_label, "forms": entry.paper_forms, "slips": True}[kind]
+    ]
+    if not parcels:
+        batch = PrintBatch(content=b"", media_type=HTML, parcels=(), skipped=(), has_more=False)
+        return Page("skipped_parcels.html", {"kind": kind, "batch": batch})
+    return _print(kind, context, Selection(parcels=parcels))
 
 
 def print_parcel(kind: str, context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -182,7 +175,7 @@ def _print(kind: str, context: RequestContext, selection: Selection) -> ViewResu
     result = build(selection, actor=context.user.actor, all_or_nothing=True)
     if result.content:
         return file_response(kind, result.content, result.media_type)
-    status = 200 if result.parcels or selection.pick_list else 409
+    status = 200 if result.parcels else 409
     return Page("skipped_parcels.html", {"kind": kind, "batch": result}, status)
 
 
@@ -238,15 +231,17 @@ def _optional_number(form: dict[str, str], name: str) -> int | None:
 
 ROUTES = (
     Route("/warehouse", "warehouse", Role.LOOK, index),
-    Route("/slips", "slips", Role.OPERATE, partial(print_batch, "slips")),
-    Route("/slip/<int:number>/<key:order_id>", "slip", Role.OPERATE, partial(print_parcel, "slips")),
-    Route("/labels", "labels", Role.OPERATE, partial(print_batch, "labels")),
-    Route("/label/<int:number>/<key:order_id>", "label", Role.OPERATE, partial(print_parcel, "labels")),
-    Route("/customs-forms", "forms", Role.OPERATE, partial(print_batch, "forms")),
+    Route("/ship-parcels/preview", "preview_shipping", Role.WAREHOUSE, batch_shipping.preview, "POST"),
+    Route("/ship-parcels", "ship_parcels", Role.WAREHOUSE, batch_shipping.ship, "POST"),
+    Route("/slips", "slips", Role.WAREHOUSE, partial(print_batch, "slips")),
+    Route("/slip/<int:number>/<key:order_id>", "slip", Role.WAREHOUSE, partial(print_parcel, "slips")),
+    Route("/labels", "labels", Role.WAREHOUSE, partial(print_batch, "labels")),
+    Route("/label/<int:number>/<key:order_id>", "label", Role.WAREHOUSE, partial(print_parcel, "labels")),
+    Route("/customs-forms", "forms", Role.WAREHOUSE, partial(print_batch, "forms")),
     Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", Role.LOOK, show_parcel),
     *action_routes("/label-details/<int:number>/<key:order_id>", "label_details", label_details, report_form),
-    *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, shipped_form),
-    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, report_form),
-    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, report_form),
-    *action_routes("/short/<int:number>/<key:order_id>", "short", short, report_form),
+    *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, shipped_form, Role.WAREHOUSE),
+    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, report_form, Role.WAREHOUSE),
+    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, report_form, Role.WAREHOUSE),
+    *action_routes("/short/<int:number>/<key:order_id>", "short", short, report_form, Role.WAREHOUSE),
 )

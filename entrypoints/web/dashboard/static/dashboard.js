@@ -62,6 +62,21 @@ async function runBulkOperation(form) {
   stop.disabled = true;
 }
 
+// Update the pick list's "select all" checkbox and the count of selected parcels.
+function trackSelection(all) {
+  const boxes = [...all.closest("table").querySelectorAll("tbody [type=checkbox]")];
+  const update = ({ target }) => {
+    if (target === all) for (const box of boxes) box.checked = all.checked;
+    const count = boxes.filter((box) => box.checked).length;
+    all.checked = count === boxes.length;
+    all.indeterminate = count > 0 && count < boxes.length;
+    document.querySelector("[data-selected]").textContent = count ? `\u00a0(${count})` : "";
+  };
+  all.hidden = false;
+  all.closest("table").addEventListener("change", update);
+  window.addEventListener("pageshow", update); // the Back button restores the checkboxes
+}
+
 document.addEventListener("input", ({ target }) => {
   const radio = target.closest(".option")?.querySelector("[type=radio]");
   if (radio && (target.type === "checkbox" ? target.checked : target.value)) radio.checked = true;
@@ -86,5 +101,6 @@ document.addEventListener("click", (event) => {
 });
 addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
+for (const all of document.querySelectorAll("[data-select-all]")) trackSelection(all);
 for (const form of document.querySelectorAll("form[data-bulk]")) runBulkOperation(form);
 for (const section of document.querySelectorAll("[data-live]")) autoRefresh(section);

@@ -39,13 +39,14 @@ def form(staff, page, action):
 
 
 def test_the_order_and_its_packing_slip_list_the_components_under_the_bundle(staff):
-    assert "1. set Tea set 2. 3 x pot Teapot 3. 6 x cup" in text(staff.get("/order/o1"))
+    assert "1. set Tea set bundle 2. 3 x pot Teapot 3. 6 x cup" in text(staff.get("/order/o1"))
     assert "3 x set Tea set, consisting of: 3 pot Teapot 6 cup" in text(staff.get("/slip/1/o1"))
+    assert "3 x set Tea set bundle 3 x pot Teapot 6 x cup" in text(staff.get("/warehouse"))
     assert "/order/o1" in staff.page("/orders?sku=set").links
 
 
 def test_forms_offer_single_components_only_where_they_are_allowed(shop, staff):
-    assert "pot" not in form(staff, "/order/o1", "/cancel/") + form(staff, "/warehouse", "/shipped/")
+    assert "pot" not in form(staff, "/order/o1", "/cancel/") + form(staff, "/warehouse/parcel/1/o1", "/shipped/")
     assert "of 6 cup" in form(staff, "/warehouse", "/short/")
 
     review = staff.review("/warehouse", "/shipped/", **{"line-1": "2"})

@@ -1,0 +1,319 @@
+"""Ship several parcels at once: plan the batch, which is also its preview, and then ship each planned parcel.
+
+A batch only ships whole parcels that are on the pick list. Everything else is skipped with a reason, because a report
+that a held or cancelled parcel has left must be a person's decision about that one parcel.
+"""
+
+import re
+import shlex
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from hashlib import sha256
+
+from orderwright.application.commands.command import CommandContext, Transition
+from orderwright.application.commands.handler import CommandHandler, command_id
+from orderwright.application.commands.result import CommandResult, Effect, Status
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.shipping.pick_list import reason_not_to_ship
+from orderwright.application.shipping.pick_list_pages import packing
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.process import OrderView, mark_shipped
+from orderwright.domain.process.steps.context import Changes, on_fulfillment
+from orderwright.domain.process.steps.departures import require_parcel
+from orderwright.domain.streams import fulfillment_number
+from orderwright.domain.values import Money
+
+MAX_SHIPMENTS = 10_000
+_CHANGED = "its contents, address, label or amount changed since the preview; check the parcel and ship it again"
+_ROUNDED = re.compile(r"[0-9]{15}0{3,}")  # spreadsheets keep 15 significant digits
+_TOTALS = {
+    "captured": "capture {}",
+    "deferred": "capture {} later",
+    "prepaid": "use {} already paid",
+    "unpaid": "ship goods worth {} unpaid (refunded or charged back)",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Shipment:
+    """A request to ship one parcel.
+
+    `tracking` is None to ship with the parcel's label. `location` is the file name and line. If `previewed` is set,
+    the parcel ships only if that is still its `digest`.
+    """
+
+    order_id: str
+    parcel: int | None = None
+    tracking: str | None = None
+    carrier: str = ""
+    location: str = ""
+    previewed: str | None = None
+
+    @property
+    def name(self) -> str:
+        return f"{self.order_id} parcel {self.parcel}" if self.parcel else self.order_id
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedShipment:
+    """A shipment with its parcel number, if that is known, and either the reason to skip it or its expected result."""
+
+    shipment: Shipment
+    skipped: str = ""
+    result: CommandResult = CommandResult(status=Status.NO_CHANGE)  # noqa: RUF009 - immutable
+    contents: str = ""
+
+    @property
+    def location(self) -> str:
+        return self.shipment.location
+
+    @property
+    def digest(self) -> str:
+        """A hash of what the preview shows. It is empty if the parcel will not ship."""
+        return _hash(self.contents, self.result.effect) if self.result.applied else ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BatchShipper:
+    """Ships one batch. Each parcel has its own transaction, so repeating an interrupted batch ships the rest."""
+
+    handler: CommandHandler
+    actor: str
+    key: str = ""
+
+    def plan(self, shipments: Sequence[Shipment]) -> list[PlannedShipment]:
+        """Decide what happens to each shipment, without changing anything."""
+        if len(shipments) > MAX_SHIPMENTS:
+            raise CommandRefused(f"a batch is limited to {MAX_SHIPMENTS:,} parcels; split the batch")
+        histories = {s.order_id: self.handler.store.read_orders([encode_id(s.order_id)]) for s in shipments}
+        views = {order_id: view_of(encode_id(order_id), events) for order_id, events in histories.items()}
+        labels = _labels(histories)
+        plans = []
+        for shipment in shipments:
+            try:
+                plans.append(self._identify(shipment, views[shipment.order_id], histories[shipment.order_id], labels))
+            except CommandRefused as error:
+                plans.append(PlannedShipment(shipment, error.reason))
+        plans, now = _without_conflicts(plans), self.handler.now()
+        for index, plan in enumerate(plans):
+            if not plan.skipped:
+                order_id = plan.shipment.order_id
+                try:  # the amount for a parcel depends on the order's earlier parcels
+                    plans[index], views[order_id] = self._simulate(plan, views[order_id], now)
+                except CommandRefused as error:
+                    plans[index] = PlannedShipment(plan.shipment, error.reason)
+        return plans
+
+    def ship(self, plan: PlannedShipment, *, dry_run: bool = False) -> CommandResult:
+        """Ship a planned parcel. Raises `CommandRefused` with the reason if it is skipped, now or by the plan."""
+        if plan.skipped:
+            raise CommandRefused(plan.skipped)
+        if dry_run or not plan.result.applied:
+            return plan.result
+        return self.handler.execute(_command(plan), actor=self.actor, key=self._key(plan.shipment.parcel))
+
+    def _key(self, number: int | None) -> str:
+        """Return one key per parcel, because keys are scoped to the order."""
+        return self.key and f"{self.key}/{number}"
+
+    def _identify(
+        self,
+        shipment: Shipment,
+        view: OrderView,
+        history: Sequence[RecordedEvent],
+        labels: Mapping[str, tuple[str, int]],
+    ) -> PlannedShipment:
+        """Find the parcel that a shipment means, and whether this batch's key has already shipped it."""
+        if view.order.placed is None:
+            raise CommandRefused("there is no such order")
+        command = ShipParcel(shipment.order_id, tracking=shipment.tracking or "", carrier=shipment.carrier)
+        recorded = {event.meta.command_id for event in history}
+        done = [number for number in view.fulfillments if command_id(command, self._key(number)) in recorded]
+        number, tracking = shipment.parcel, shipment.tracking
+        if tracking is not None and (owner := labels.get(_comparable(tracking))):
+            number, tracking = _labelled_parcel(shipment, view, owner)
+        elif tracking is not None:
+            _check_new_tracking(tracking)
+        if number is None:
+            number = done[0] if len(done) == 1 else _only_parcel(view, command)
+        status = Status.DUPLICATE if number in done else Status.NO_CHANGE
+        return PlannedShipment(replace(shipment, parcel=number, tracking=tracking), result=CommandResult(status=status))
+
+    def _simulate(self, plan: PlannedShipment, view: OrderView, now: datetime) -> tuple[PlannedShipment, OrderView]:
+        """Return the plan with its expected result, and the order after the shipment."""
+        shipment, number = plan.shipment, plan.shipment.parcel or 0
+        command = _command(plan)
+        if not _must_ship(view, number, command):
+            notice = "" if plan.result.status is Status.DUPLICATE else "it has already shipped"
+            return replace(plan, result=replace(plan.result, notice=notice)), view
+        report = fulfillments.ReportShipped(tracking=command.tracking, carrier=command.carrier, by=self.actor, at=now)
+        change = Transition.of(view, on_fulfillment(view, number, report))
+        events = tuple(type(event).__name__ for _, event in change.events)
+        result = CommandResult(status=Status.APPLIED, effect=command.effect(change), events=events)
+        plan = PlannedShipment(shipment, result=result, contents=_contents(view, number))
+        if shipment.previewed not in {None, plan.digest}:
+            raise CommandRefused(_CHANGED if shipment.previewed else "the preview skipped it; select it again")
+        return plan, change.after
+
+
+def describe_totals(effects: Iterable[Effect]) -> list[str]:
+    """Return the sums of the shipments per currency, such as `capture EUR 20.00 and USD 5.00`."""
+    sums: dict[str, Counter[str]] = {name: Counter() for name in _TOTALS}
+    for effect in effects:
+        for name, by_currency in sums.items():
+            if money := getattr(effect, name):
+                by_currency[money.currency] += money.amount
+    return [
+        _TOTALS[name].format(" and ".join(format_money(Money(amount=n, currency=c)) for c, n in sorted(total.items())))
+        for name, total in sums.items()
+        if total
+    ]
+
+
+@dataclass(frozen=True, kw_only=True)
+class _ShipPlannedParcel(ShipParcel):
+    """Repeats the plan's checks in the transaction, so that a concurrent hold, cancellation or edit stops it."""
+
+    contents: str
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number = self._number(view)
+        if not _must_ship(view, number, self):
+            return ()
+        if _contents(view, number) != self.contents:
+            raise CommandRefused(_CHANGED)
+        return super().decide(view, context)
+
+
+def _command(plan: PlannedShipment) -> _ShipPlannedParcel:
+    item = plan.shipment
+    return _ShipPlannedParcel(
+        item.order_id, parcel=item.parcel, tracking=item.tracking or "", carrier=item.carrier, contents=plan.contents
+    )
+
+
+def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
+    """Return False if the parcel has already shipped as reported. Raise `CommandRefused` if a batch must skip it."""
+    parcel, single = require_parcel(view, number), _single_command(number, command)
+    if parcel.has_left():
+        if mark_shipped.has_other_tracking(parcel, command.tracking, command.carrier):
+            shown = parcel.as_shipped()
+            recorded = f"{shown.carrier} {shown.tracking or 'no tracking number'}".strip()
+            raise CommandRefused(f"it has already shipped with {recorded}; if that is wrong, run: {single} --correct")
+        return False
+    reason = reason_not_to_ship(view, number)
+    if not reason and parcel.is_pickup():
+        ready = f"orderwright parcels ready {shlex.quote(command.order_id)} --parcel {number}"
+        raise CommandRefused(f"it is a store pickup; when it is packed, run: {ready}")
+    if not reason and not parcel.picking:
+        reason = "it is not on the pick list"
+    if not reason and packing(parcel) == "changed":
+        reason = "its contents changed after it was packed"
+    if reason:
+        raise CommandRefused(f"{reason}; if it has already left, run: {single}")
+    return True
+
+
+def _single_command(number: int | str, command: ShipParcel) -> str:
+    options = [(f"--{name}", text) for name in ("tracking", "carrier") if (text := getattr(command, name))]
+    arguments = [command.order_id, "--parcel", str(number), *(part for pair in options for part in pair)]
+    return f"orderwright parcels shipped {shlex.join(arguments)}"
+
+
+def _only_parcel(view: OrderView, command: ShipParcel) -> int:
+    """Return the number of the order's only parcel. A shipped one counts too, because the row could repeat its report."""
+    parcels = {n: parcel for n, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse}
+    if not parcels:
+        raise CommandRefused("the order has no parcel to ship")
+    if len(parcels) == 1:
+        return next(iter(parcels))
+    # Staff may have packed a parcel before it was cancelled, so the report could also mean that one.
+    candidates = [n for n, parcel in parcels.items() if not parcel.stood_down or parcel.picks or parcel.tracking]
+    if len(candidates) == 1:
+        return candidates[0]
+    states = ", ".join(
+        f"{n} {'shipped' if parcel.has_left() else 'cancelled' if parcel.stood_down else 'unshipped'}"
+        for n, parcel in parcels.items()
+    )
+    single = _single_command("NUMBER", command)
+    raise CommandRefused(
+        f"the order has several parcels ({states}); fill in the file's parcel column, or run: {single}"
+    )
+
+
+def _labels(histories: Mapping[str, Sequence[RecordedEvent]]) -> dict[str, tuple[str, int]]:
+    """Map each tracking number that the batch's orders have ever had to its order and parcel."""
+    kinds = fulfillments.LabelPurchased | fulfillments.TrackingNamed | fulfillments.TrackingCorrected
+    return {
+        _comparable(recorded.event.tracking): (order_id, fulfillment_number(recorded.stream))
+        for order_id, history in histories.items()
+        for recorded in history
+        if isinstance(recorded.event, kinds | fulfillments.SentAnyway) and _comparable(recorded.event.tracking)
+    }
+
+
+def _labelled_parcel(shipment: Shipment, view: OrderView, owner: tuple[str, int]) -> tuple[int, str]:
+    """Return the parcel that has the shipment's tracking number, and that number as Orderwright spells it."""
+    order_id, number = owner
+    if order_id != shipment.order_id or shipment.parcel not in {None, number}:
+        raise CommandRefused(f"the tracking number belongs to parcel {number} of order {order_id}")
+    parcel = view.fulfillments[number]
+    current = parcel.as_shipped().tracking or ""
+    if _comparable(current) == _comparable(shipment.tracking or ""):
+        return number, current
+    if parcel.has_left():
+        return number, shipment.tracking or ""
+    single = _single_command(number, ShipParcel(order_id, tracking=shipment.tracking or ""))
+    raise CommandRefused(
+        "the tracking number is that of a replaced label, so the parcel may have its old contents or address; if it "
+        f"has already left, run: {single}"
+    )
+
+
+def _check_new_tracking(tracking: str) -> None:
+    if not _comparable(tracking) or not re.search("[0-9]", tracking):
+        raise CommandRefused("the row has no tracking number")
+    if _ROUNDED.fullmatch(tracking):
+        raise CommandRefused(
+            "the tracking number has only zeros after its 15th digit, so a spreadsheet probably rounded it; format "
+            "the column as text and enter the full number again"
+        )
+
+
+def _without_conflicts(plans: Sequence[PlannedShipment]) -> list[PlannedShipment]:
+    """Skip all shipments that share a tracking number or a parcel with another."""
+    groups: dict[tuple[str, object], list[int]] = defaultdict(list)
+    for index, plan in enumerate(plans):
+        if plan.shipment.parcel and not plan.skipped:
+            groups["parcel", plan.shipment.name].append(index)
+    for index, plan in enumerate(plans):
+        if re.search("[1-9]", tracking := plan.shipment.tracking or ""):
+            groups["tracking number", _comparable(tracking)].append(index)
+    result = list(plans)
+    for (what, _), indexes in groups.items():
+        for index in indexes if len(indexes) > 1 else ():
+            other = plans[indexes[index == indexes[0]]].shipment
+            reason = f"the same {what} is also in {other.location or other.name}; keep only the correct row"
+            result[index] = PlannedShipment(plans[index].shipment, plans[index].skipped or reason)
+    return result
+
+
+def _comparable(tracking: str) -> str:
+    """Ignore case, separators, and the leading zeros that spreadsheets remove."""
+    return re.sub(r"[\W_]", "", tracking).upper().lstrip("0")
+
+
+def _contents(view: OrderView, number: int) -> str:
+    parcel = view.fulfillments[number]
+    return _hash(parcel.units, parcel.tracking, view.order.address)
+
+
+def _hash(*values: object) -> str:
+    return sha256(ascii(values).encode()).hexdigest()[:16]

@@ -1,0 +1,179 @@
+"""Sort, filter and page the whole pick list.
+
+No read model can hold every filter value, because personalization is encrypted. Each process therefore keeps the sort
+and filter values of the listed parcels in memory, without any text, and reloads an order only when it has changed. The
+parcels of the requested page are always read from the event store.
+"""
+
+import re
+import sys
+import threading
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import Literal, NamedTuple
+
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.shipping.pick_list import (
+    PickListEntry,
+    PickListQuery,
+    is_listed,
+    packing_entry,
+    pick_list_entry,
+)
+from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.values import by_line
+
+PAGE_SIZE = 100
+SORT_KEYS = ("placed", "due", "order", "service", "units", "warehouse")
+_ORDERS_PER_READ = 500
+
+Packing = Literal["", "packed", "changed"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PickListFilter:
+    """The parcels to list. None matches every parcel. `sku` matches an item or a bundle, regardless of case."""
+
+    warehouse: str | None = None
+    service: str | None = None
+    sku: str | None = None
+    personalized: bool | None = None
+    packed: bool | None = None
+
+
+class ListedParcel(NamedTuple):
+    entry: PickListEntry
+    packing: Packing
+    needs_label: bool
+
+
+class PickListPage(NamedTuple):
+    """One page. `total` counts the matching parcels on all pages, and `number` starts at 1."""
+
+    parcels: Sequence[ListedParcel]
+    total: int
+    number: int
+    pages: int
+
+
+class _Keys(NamedTuple):
+    """The values by which a parcel is sorted and filtered."""
+
+    order_id: str
+    number: int
+    order: str
+    due: float
+    service: str
+    units: int
+    warehouse: str
+    skus: frozenset[str]
+    personalized: bool
+    packed: bool
+
+    def matches(self, wanted: PickListFilter) -> bool:
+        return (
+            wanted.warehouse in {None, self.warehouse}
+            and wanted.service in {None, self.service}
+            and wanted.personalized in {None, self.personalized}
+            and wanted.packed in {None, self.packed}
+            and (wanted.sku is None or wanted.sku.casefold() in self.skus)
+        )
+
+
+class PickListPages:
+    """Thread-safe. `order_versions` maps order IDs to values that change with each projected event."""
+
+    def __init__(self, query: PickListQuery, order_versions: Callable[[Sequence[str]], Mapping[str, str]]) -> None:
+        self._query = query
+        self._order_versions = order_versions
+        self._lock = threading.Lock()
+        self._versions: Mapping[str, str] = {}
+        self._keys: dict[str, dict[int, _Keys]] = {}
+
+    def page(
+        self,
+        wanted: PickListFilter,
+        *,
+        sort: str = "placed",
+        descending: bool = False,
+        number: int = 1,
+        reveal: bool = False,
+    ) -> PickListPage:
+        """Return a page, or the last one if `number` is too high. Parcels with equal sort values are oldest first."""
+        with self._lock:
+            listed = self._refresh()
+            views: dict[str, OrderView] = {}
+            while True:  # reading a page can show that the read model lags, which changes what is on the page
+                known = (self._keys[order_id].get(parcel) for order_id, parcel in listed)
+                matches = _sorted(
+                    [keys for keys in known if keys and keys.matches(wanted)], sort, descending=descending
+                )
+                pages = max(1, -(-len(matches) // PAGE_SIZE))
+                current = max(1, min(number, pages))
+                shown = matches[(current - 1) * PAGE_SIZE : current * PAGE_SIZE]
+                if not (unread := list({keys.order_id for keys in shown} - views.keys())):
+                    break
+                views |= {view.order_id: view for view in self._load(unread)}
+        parcels = [self._parcel(views[keys.order_id], keys.number, reveal=reveal) for keys in shown]
+        return PickListPage(parcels, len(matches), current, pages)
+
+    def _refresh(self) -> list[tuple[str, int]]:
+        """Reload the orders that changed, and return the read model's parcels, oldest first."""
+        listed = [(order_id, number) for order_id, number, _ in self._query.models.picking(limit=sys.maxsize)]
+        versions = self._order_versions(list({order_id for order_id, _ in listed}))
+        for _ in self._load([order_id for order_id in versions if versions[order_id] != self._versions.get(order_id)]):
+            pass
+        self._versions = versions
+        self._keys = defaultdict(dict, {order_id: self._keys[order_id] for order_id in versions})
+        return listed
+
+    def _load(self, order_ids: Sequence[str]) -> Iterator[OrderView]:
+        """Read these orders, and store the sort and filter values of their listed parcels."""
+        for start in range(0, len(order_ids), _ORDERS_PER_READ):
+            views = read_views(self._query.store, order_ids[start : start + _ORDERS_PER_READ])
+            self._query.keys().fetch(require_placed(view).person.owner for view in views)
+            for view in views:
+                self._keys[view.order_id] = {n: self._keys_of(view, n) for n in view.fulfillments if is_listed(view, n)}
+                yield view
+
+    def _keys_of(self, view: OrderView, number: int) -> _Keys:
+        entry = pick_list_entry(view, number, self._query.keys())
+        return _Keys(
+            order_id=view.order_id,
+            number=number,
+            order=_natural_key(entry.order_id),
+            due=entry.due.timestamp() if entry.due else 0,
+            service=entry.service,
+            units=sum(item[3] for item in entry.goods),
+            warehouse=entry.warehouse,
+            skus=frozenset(map(str.casefold, [item[1] for item in entry.goods] + [item[1] for item in entry.bundles])),
+            personalized=bool(entry.texts or entry.gift_message),
+            packed=packing(view.fulfillments[number]) == "packed",
+        )
+
+    def _parcel(self, view: OrderView, number: int, *, reveal: bool) -> ListedParcel:
+        state = view.fulfillments[number]
+        entry = packing_entry(view, number, self._query.keys(), reveal=reveal)
+        return ListedParcel(entry, packing(state), state.needs_label())
+
+
+def packing(parcel: Fulfillment) -> Packing:
+    """Return whether an unshipped parcel is packed, or has `changed` since it was packed."""
+    if not parcel.packed or parcel.has_left():
+        return ""
+    return "packed" if by_line(parcel.packed) == by_line(parcel.units) else "changed"
+
+
+def _sorted(oldest_first: list[_Keys], sort: str, *, descending: bool) -> list[_Keys]:
+    if sort == "placed":
+        return oldest_first[::-1] if descending else oldest_first
+    return sorted(oldest_first, key=attrgetter(sort), reverse=descending)
+
+
+def _natural_key(text: str) -> str:
+    """Return a key that sorts WEB-9 before WEB-10."""
+    return re.sub("[0-9]+", lambda digits: digits[0].zfill(20), text.casefold())

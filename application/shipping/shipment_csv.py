@@ -1,0 +1,78 @@
+"""Read a CSV file of orders and tracking numbers. Errors name the line of the invalid row."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from orderwright.application.files.csv_reader import Column, Row, Table
+from orderwright.application.shipping.batch_shipping import MAX_SHIPMENTS, Shipment
+from orderwright.application.stock_and_cancellation_csv import parse_id, parse_units
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+
+_COLUMNS = (
+    Column("order_id", ("order", "order no", "order number")),
+    Column("tracking", ("tracking number", "tracking no", "tracking code", "tracking id")),
+    Column("carrier", ("carrier name", "shipping carrier", "tracking company", "courier"), required=False),
+    Column("parcel", ("parcel no", "parcel number"), required=False, numeric=True),
+    Column("quantity", ("qty", "quantity shipped", "qty shipped", "shipped quantity", "shipped qty"), required=False),
+)
+_FORMATTED_NUMBER = re.compile(
+    r"[0-9](?:[.,][0-9]+)?E\+?[0-9]{1,3}|[0-9]+[.,]0{1,2}|[0-9]{1,3}(?:[.,][0-9]{3})+(?:[.,]00)?", re.IGNORECASE
+)
+_TOTAL = re.compile(r"((grand |sub)?totals?|sum):?", re.IGNORECASE)
+
+
+def read_shipments(path: Path, carrier: str = "") -> tuple[list[Shipment], list[str]]:
+    """Return the shipments and warnings. `carrier` is for rows that name none. Raises `CommandRefused`."""
+    table = Table(path, _COLUMNS)
+    shipments = list(table.read(lambda rows: _parse(table, rows, carrier)))
+    if not shipments:
+        raise CommandRefused("the file has no rows below its header", field=str(path))
+    return shipments, table.warnings
+
+
+def _parse(table: Table, rows: Iterator[Row], carrier: str) -> Iterator[Shipment]:
+    ignored: dict[str, None] = {}
+    for count, (location, cells, unrecognized) in enumerate(rows, 1):
+        if count > MAX_SHIPMENTS:
+            raise CommandRefused(f"a file is limited to {MAX_SHIPMENTS:,} rows; split the file", field=location)
+        if _TOTAL.fullmatch(cells["order_id"]):
+            table.warn(f"{location} was skipped as a totals row")
+            continue
+        if not cells["order_id"]:
+            raise CommandRefused("order_id is empty; enter the order's ID, or remove the row", field=location)
+        if cells["quantity"]:
+            raise CommandRefused(
+                "the row has a quantity, but a file ships only whole parcels; if every parcel is complete, remove the "
+                "column. Report a partial shipment with `orderwright parcels shipped ORDER --line`",
+                field=location,
+            )
+        ignored |= dict.fromkeys(unrecognized)
+        yield Shipment(
+            order_id=decode_id(parse_id(cells["order_id"], "order_id", location)),
+            parcel=_parcel(cells["parcel"], location),
+            tracking=_tracking(cells["tracking"], location),
+            carrier=cells["carrier"] or carrier,
+            location=location,
+        )
+    if ignored:
+        table.warn(f"these columns were ignored: {', '.join(repr(name[:40]) for name in list(ignored)[:10])}")
+
+
+def _parcel(text: str, location: str) -> int | None:
+    if text and not parse_units(text, "parcel", location):
+        raise CommandRefused("parcel numbers start at 1", field=location)
+    return parse_units(text, "parcel", location) if text else None
+
+
+def _tracking(text: str, location: str) -> str:
+    if _FORMATTED_NUMBER.fullmatch(text):
+        raise CommandRefused(
+            f"a spreadsheet formatted the tracking number as the number {text[:40]}, so digits may be lost; format "
+            "the column as text and enter the full tracking numbers again",
+            field=location,
+        )
+    # Exports write ="007" or '007 to keep a spreadsheet from reading a number.
+    text = text[2:-1] if text.startswith('="') and text.endswith('"') else text.removeprefix("'")
+    return " ".join(text.split())

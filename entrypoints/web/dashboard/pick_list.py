@@ -1,0 +1,93 @@
+"""The dashboard's pick list: a table of the parcels to ship, with sorting, filters and paging."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from typing import Any
+
+from orderwright.application.shipping.pick_list import PickListEntry
+from orderwright.application.shipping.pick_list_pages import SORT_KEYS, PickListFilter, PickListPage
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.events import Service
+from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+from orderwright.entrypoints.web.dashboard.roles import Role
+
+MAX_READY = 500
+_CHOICES = {
+    "service": [str(service) for service in Service],
+    "personalized": ["yes", "no"],
+    "packed": ["yes", "no"],
+    "sort": [prefix + key for key in SORT_KEYS for prefix in ("", "-")],
+}
+
+
+def index(context: RequestContext) -> Page:
+    """Show a page of the pick list, without addresses."""
+    runtime, params = context.services.runtime, list_parameters(context)
+    page = requested_page(context, reveal=shows_texts(context))
+    log_texts(context, (parcel.entry for parcel in page.parcels))
+    totals = Counter[tuple[str, str, str]]()
+    for entry, _, _ in page.parcels:
+        for _, sku, name, quantity in entry.goods:
+            totals[entry.warehouse, sku, name] += quantity
+    ready = runtime.queries.pick_list.waiting(warehouse=params.get("warehouse"), limit=MAX_READY, ready=True)
+    data = {
+        "page": page,
+        "parcels": [{**parcel_row(parcel.entry), "packing": parcel.packing} for parcel in page.parcels],
+        "ready": [parcel_row(entry) for entry in ready],
+        "totals": sorted(totals.items()),
+        "params": params,
+        "filters": {name: value for name, value in params.items() if name not in {"sort", "page"}},
+        "choices": _CHOICES,
+        "warehouse": params.get("warehouse"),
+        "warehouses": [configured.id for configured in runtime.settings.warehouses],
+        "shows_texts": shows_texts(context),
+        "now": runtime.queries.now(),
+    }
+    return Page("warehouse.html", data)
+
+
+def list_parameters(context: RequestContext) -> dict[str, str]:
+    """Return the filters, sort order and page number. Forms pass them on, so that the user returns to the same list."""
+    values = context.request.form if context.request.method == "POST" else context.request.args
+    params = {name: text for name in ("warehouse", "sku", *_CHOICES, "page") if (text := values.get(name, "").strip())}
+    for name, choices in _CHOICES.items():
+        if params.get(name, choices[0]) not in choices:
+            raise CommandRefused(f"must be one of {', '.join(choices)}", field=name)
+    if not re.fullmatch("[0-9]{1,9}", params.get("page", "1")):
+        raise CommandRefused("must be a whole number", field="page")
+    return params
+
+
+def requested_page(context: RequestContext, *, reveal: bool = False) -> PickListPage:
+    """Return the page that the request's parameters select."""
+    params, flags = list_parameters(context), {"yes": True, "no": False}
+    wanted = PickListFilter(
+        warehouse=params.get("warehouse"),
+        service=params.get("service"),
+        sku=params.get("sku"),
+        personalized=flags.get(params.get("personalized", "")),
+        packed=flags.get(params.get("packed", "")),
+    )
+    sort, number = params.get("sort", "placed"), int(params.get("page", "1"))
+    return context.services.runtime.queries.pick_list_pages.page(
+        wanted, sort=sort.removeprefix("-"), descending=sort.startswith("-"), number=number, reveal=reveal
+    )
+
+
+def shows_texts(context: RequestContext) -> bool:
+    """Return whether the user may read personalization and gift messages, which are needed for packing."""
+    return context.has_role(Role.WAREHOUSE)
+
+
+def log_texts(context: RequestContext, entries: Iterable[PickListEntry]) -> None:
+    """Log the access to each order whose personalization or gift message the page shows."""
+    orders = dict.fromkeys(entry.order_id for entry in entries if entry.texts or entry.gift_message)
+    if orders and shows_texts(context):
+        context.services.users.log_data_access(context.user.actor, [f"personalization of order {o}" for o in orders])
+
+
+def parcel_row(parcel: PickListEntry) -> dict[str, Any]:
+    """Return a parcel's template data."""
+    names = ("number", "sku", "name", "quantity")
+    return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
