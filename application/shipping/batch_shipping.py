@@ -19,7 +19,6 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shipping.pick_list import reason_not_to_ship
-from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
@@ -214,7 +213,7 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
         raise CommandRefused(f"it is a store pickup; when it is packed, run: {ready}")
     if not reason and not parcel.picking:
         reason = "it is not on the pick list"
-    if not reason and packing(parcel) == "changed":
+    if not reason and parcel.needs_repacking():
         reason = "its contents changed after it was packed"
     if reason:
         raise CommandRefused(f"{reason}; if it has already left, run: {single}")

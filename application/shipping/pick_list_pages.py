@@ -25,7 +25,6 @@ from orderwright.application.shipping.pick_list import (
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.values import by_line
 
 PAGE_SIZE = 100
 SORT_KEYS = ("placed", "due", "order", "service", "units", "warehouse")
@@ -163,9 +162,9 @@ class PickListPages:
 
 def packing(parcel: Fulfillment) -> Packing:
     """Return whether an unshipped parcel is packed, or has `changed` since it was packed."""
-    if not parcel.packed or parcel.has_left():
-        return ""
-    return "packed" if by_line(parcel.packed) == by_line(parcel.units) else "changed"
+    if parcel.needs_repacking():
+        return "changed"
+    return "packed" if parcel.packed and not parcel.has_left() else ""
 
 
 def _sorted(oldest_first: list[_Keys], sort: str, *, descending: bool) -> list[_Keys]:

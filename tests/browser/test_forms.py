@@ -110,7 +110,8 @@ def test_redirected_parcel_is_lost_and_dismissed_without_a_refund(shop, user):
     user.wait_for_text("the new address")
     assert shop.ledger("captures", "MOVED") == []
     user.click_link("Warehouse")
-    user.click_link("Partial or other carrier", beside="MOVED")
+    user.click_link("MOVED")
+    user.click_link("Partial or other carrier")
     user.fill("UPS", "Carrier")
     user.fill("1Z999" + Keys.ENTER, "Tracking number")
     user.confirm(f"Ship 2 {TIMES} TEA and capture EUR 5.00")

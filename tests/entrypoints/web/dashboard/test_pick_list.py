@@ -9,6 +9,7 @@ from werkzeug.datastructures import MultiDict
 
 from orderwright.application.commands.orders import CancelOrder, HoldOrder
 from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
+from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.order.events import HoldReason, Service
 from orderwright.domain.personal import Person, Sealed
 from orderwright.domain.process import Policy
@@ -95,10 +96,14 @@ def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, ad
     for order_id in ("o10", "o9"):
         shop.handler.execute(ShipParcel(order_id), actor="test")
     assert listed(admin) == ["o2", "o1"], "the page is full although the projector lags"
+    for order_id in ("o1", "o2"):
+        shop.handler.execute(PackParcel(order_id, lines={1: 3, 2: 1}), actor="test")
     shop.handler.execute(ReportShortPick("o1", lines={2: 1}), actor="test")
     drive(shop, lambda: not shop.view("o1").fulfillments[1].outdated and is_picking(shop, "o1"), wake_ready_jobs=True)
     catch_up(database)
-    assert listed(admin, "sku=pot") == ["o2"]
+    assert [listed(admin, query) for query in ("sku=pot", "packed=yes", "packed=no")] == [["o2"], ["o2"], ["o1"]]
+    assert re.findall(r"(o\d) (packed|changed)", text(admin.get("/warehouse"))) == [("o2", "packed"), ("o1", "changed")]
+    assert "Its contents changed after it was packed" in text(preview(admin, "o1"))
 
 
 def test_every_role_sees_the_badges_and_only_logged_access_shows_the_texts(shop, dashboard, runtime):
