@@ -1,21 +1,33 @@
 """Benchmark the release of backorders: many orders wait for one SKU, and a single delivery covers them all.
 
 Timing runs from the delivery to the last `OrderClosed`. The ratio is relative to the same number of in-stock orders.
+With `--promises`, it first times `get_order` for the first and the last order, with and without their promise dates.
 """
 
 import argparse
 import sys
 import time
+from collections.abc import Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from statistics import median
 
 import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
+from orderwright.application.api.context import Context
+from orderwright.application.api.orders import get_order
+from orderwright.application.commands.incoming_stock import ExpectStock
 from orderwright.application.commands.stock import ReceiveStock
+from orderwright.application.queries.promises import PromiseQuery
 from orderwright.application.settings.startup_settings import load
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.promise_dates import Promise
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.web import api_backend
+from tests.infrastructure.postgres.projections.helpers import catch_up
 
 TIMEOUT_S = 600.0
 
@@ -29,7 +41,7 @@ class BackorderResult:
     worker_mb: float
 
 
-def measure_backorders(case: Case) -> BackorderResult:
+def measure_backorders(case: Case, *, promises: bool = False) -> BackorderResult:
     """Run the benchmark once on a fresh database."""
     with ExitStack() as stack:
         dsn = stack.enter_context(fresh_database())
@@ -41,6 +53,8 @@ def measure_backorders(case: Case) -> BackorderResult:
         worker = stack.enter_context(_worker(dsn, "", case))
         runtime.messaging.wake_ups().send(("risk", _order_id(50 * number)) for number in range(case.orders))
         _wait_until_queued(dsn, case.orders)
+        if promises:
+            _report_get_order(runtime, dsn, case.orders)
         meter, started = CpuMeter({"worker": [worker.pid], "postgres": [postmaster_of(dsn)]}), time.monotonic()
         runtime.handler().execute(ReceiveStock("MAIN", "SKU0", 2 * case.orders, delivery="truck"), actor="bench")
         _wait_until_closed(dsn, case.orders)
@@ -49,6 +63,34 @@ def measure_backorders(case: Case) -> BackorderResult:
         return BackorderResult(
             per_s=case.orders / seconds, cost_us=(worker_us, postgres_us), worker_mb=peak_mb(worker.pid)
         )
+
+
+class _NoPromises(PromiseQuery):
+    def of_orders(self, views: Sequence[OrderView]) -> list[Promise]:
+        return [Promise()] * len(views)
+
+
+def _report_get_order(runtime: Runtime, dsn: str, orders: int) -> None:
+    day = runtime.queries.now().date() + timedelta(days=7)
+    runtime.handler().execute(ExpectStock("MAIN", "SKU0", 2 * orders, delivery="truck", date=day), actor="bench")
+    catch_up(dsn, models=["stock_levels"])
+    with psycopg.connect(dsn) as connection:
+        queue = [name for (name,) in connection.execute("SELECT order_id FROM stock_queue_v1 ORDER BY place")]
+    backend = api_backend(runtime)
+    dates = backend.promises
+    plain = replace(backend, promises=_NoPromises(models=dates.models, rules=dates.rules, now=dates.now))
+    contexts = [Context(backend=item, actor="bench", scopes=frozenset()) for item in (backend, plain)]
+    for name, order_id in (("first", queue[0]), ("last", queue[-1])):
+        assert get_order(contexts[0], order_id=order_id).expected_on == day
+        samples = [[_seconds(context, order_id) for context in contexts] for _ in range(1_000)]
+        dated, undated = (median(column) for column in zip(*samples, strict=True))
+        sys.stdout.write(f"get_order, {name} of {orders}: {dated * 1e3:.2f} ms, {dated / undated:.2f}x without dates\n")
+
+
+def _seconds(context: Context, order_id: str) -> float:
+    started = time.perf_counter()
+    get_order(context, order_id=order_id)
+    return time.perf_counter() - started
 
 
 def _wait_until_queued(dsn: str, count: int) -> None:
@@ -63,8 +105,10 @@ def _wait_until_queued(dsn: str, count: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.backorders", description=__doc__)
     parser.add_argument("--orders", type=int, default=10_000)
-    case = Case(name="waiting", orders=parser.parse_args().orders)
-    result = measure_backorders(case)
+    parser.add_argument("--promises", action="store_true")
+    arguments = parser.parse_args()
+    case = Case(name="waiting", orders=arguments.orders)
+    result = measure_backorders(case, promises=arguments.promises)
     new = measure(case).flow_per_s
     sys.stdout.write(
         f"{case.orders} backorders: {result.per_s:.0f} orders/s, {result.per_s / new:.2f}x in-stock ({new:.0f}/s),"

@@ -15,6 +15,7 @@ from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.ports.idempotency_keys import IdempotencyKeys
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModelRouter
+from orderwright.application.queries.promises import PromiseQuery
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.domain.errors import PermissionDenied
 
@@ -29,6 +30,7 @@ class Backend:
     store: EventReader
     bundles: BundleStore
     models: ReadModelRouter
+    promises: PromiseQuery
     tracking_url: TrackingUrl
     warehouses: Sequence[str]
     """The IDs of the warehouses that can ship. Empty if this process does not know them."""

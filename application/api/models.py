@@ -4,7 +4,7 @@ Responses contain each ID exactly as the caller submitted it. Amounts are in min
 """
 
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from typing import Generic, TypeVar
 
 from orderwright.application.custom_steps.queries import OrderStep
@@ -57,6 +57,8 @@ class OrderLine:
     backordered: int
     components: tuple[ComponentLine, ...] = ()
     """The contents of a bundle, as its recipe was when the order was accepted."""
+    expected_on: date | None = None
+    """The day on which the line's backordered units are expected in stock, if deliveries cover them all."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -153,6 +155,8 @@ class Order:
     """An applied edit counts its removed units as `cancelled`, appends its lines, and changes `total`."""
     revision: int = 0
     """Grows when the goods or the address change or a parcel leaves. Pass it to `EditOrder` to detect a conflict."""
+    expected_on: date | None = None
+    """The day on which all backordered units are expected in stock. It can change while `position` stays the same."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,6 +171,27 @@ class StockLevel:
     available: int
     """`on_hand` minus `allocated` and `backordered`, but never below 0."""
     updated_at: datetime
+    incoming: int = 0
+    """The outstanding units of incoming deliveries. They are not on hand or available."""
+    in_transit: int = 0
+    """The part of `incoming` that another warehouse has sent."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class IncomingStock:
+    """One SKU of an incoming delivery."""
+
+    warehouse: str
+    sku: str
+    delivery: str
+    quantity: int
+    outstanding: int
+    """The units of `quantity` that have not been received."""
+    expected_on: date | None
+    """Only a transfer can lack a date."""
+    origin: str | None
+    """The warehouse that sent a transfer. None for a supplier's delivery."""
+    announced_at: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -179,6 +204,8 @@ class Stock:
     warehouses: tuple[StockLevel, ...]
     untracked_warehouses: tuple[str, ...] = ()
     """The warehouses that supply the SKU from stock that is not tracked. `available` does not include them."""
+    next_available_on: date | None = None
+    """If `available` is 0, the first day on which an incoming delivery leaves a unit for a new order."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

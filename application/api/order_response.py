@@ -18,6 +18,7 @@ from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.edits import revision
 from orderwright.domain.process.payment_balance import balance
+from orderwright.domain.process.promise_dates import Promise
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.values import Units, by_line
@@ -31,10 +32,16 @@ ORDER_STATUSES = {stage: stage for stage in STAGES} | {"handed_over": "shipped"}
 _PARCEL_STATUSES = {"handed_over": "shipped", "sent_anyway": "shipped", "stood_down": "cancelled"}
 
 
-def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys: Decryptor | None = None) -> Order:
-    """Return the order after `events`. It includes personal data only if `keys` is given."""
+def build_order(
+    events: Sequence[RecordedEvent],
+    tracking_url: TrackingUrl,
+    keys: Decryptor | None = None,
+    view: OrderView | None = None,
+    promise: Promise | None = None,
+) -> Order:
+    """Return the order after `events`, whose `view` the caller may already have. Personal data needs `keys`."""
     summary = fold_order(events)
-    view = view_of(summary.order_id, events)
+    view, promise = view or view_of(summary.order_id, events), promise or Promise()
     placed = require_placed(view)
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
@@ -50,7 +57,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
         shipping=placed.shipping.amount,
         captured=balance(view).received,
         refunded=summary.refunded,
-        lines=_lines(view),
+        lines=_lines(view, promise),
         parcels=tuple(_parcel(view, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
         returns=tuple(return_entry(view, number) for number in view.returns.by_number),
         replacement_for=decode_id(view.returns.link.order_id) if view.returns.link else None,
@@ -73,6 +80,7 @@ def build_order(events: Sequence[RecordedEvent], tracking_url: TrackingUrl, keys
             for name, hold in view.order.holds.items()
         ),
         tags=placed.tags,
+        expected_on=promise.expected_on,
     )
 
 
@@ -90,7 +98,7 @@ def _edit(view: OrderView, edit: Edit) -> OrderEdit:
     )
 
 
-def _lines(view: OrderView) -> tuple[OrderLine, ...]:
+def _lines(view: OrderView, promise: Promise) -> tuple[OrderLine, ...]:
     placed = require_placed(view)
     left = [units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units]
     waiting = [backorder.units for backorder in view.order.backorders]
@@ -120,6 +128,7 @@ def _lines(view: OrderView) -> tuple[OrderLine, ...]:
             cancelled=cancelled[line.number],
             backordered=backordered[line.number],
             components=tuple(components.get(line.number, ())),
+            expected_on=promise.lines.get(line.number),
         )
         for line in placed.ordered_lines()
     )

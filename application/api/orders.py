@@ -28,6 +28,7 @@ from orderwright.application.commands.payments import (
     RefundOrder,
     WithdrawRefund,
 )
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.query_interface import OrderFilter
@@ -106,7 +107,11 @@ def load_orders(context: Context, ids: Sequence[str], *, personal_data: bool) ->
         keys = backend.keys()
         keys.fetch(history[0].event.person.owner for history in events.values())
         backend.log_data_access(context.actor, [f"order {decode_id(name)}" for name in events])
-    return {name: build_order(events[name], backend.tracking_url, keys) for name in ids if name in events}
+    views = [view_of(name, events[name]) for name in ids if name in events]
+    return {
+        view.order_id: build_order(events[view.order_id], backend.tracking_url, keys, view, promise)
+        for view, promise in zip(views, backend.promises.of_orders(views), strict=True)
+    }
 
 
 QUERIES = (

@@ -32,6 +32,7 @@ _TABLE = (
     *custom_steps.COMMANDS,
     *bundles.OPERATIONS,
     *stock_changes.COMMANDS,
+    *stock.INCOMING_QUERIES,
 )
 
 OPERATIONS = {operation.name: operation for operation in _TABLE}

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import asdict
 from typing import Annotated
 
 import msgspec
@@ -9,13 +10,13 @@ import msgspec
 from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import Page, Stock, StockLevel
+from orderwright.application.api.models import IncomingStock, Page, Stock, StockLevel
 from orderwright.application.api.operation import Id, Operation, stored_id
 from orderwright.application.api.scopes import Scope
 from orderwright.application.bundles.stock import bundle_levels, complete_bundles
 from orderwright.application.commands.command import check_warehouse
 from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
-from orderwright.application.projections.query_interface import StockRow
+from orderwright.application.projections.query_interface import DeliveryRow, StockRow
 from orderwright.application.queries.stock import StockQuery
 from orderwright.domain.id_encoding import decode_id, encode_id
 
@@ -41,7 +42,15 @@ def get_stock(context: Context, *, sku: Id) -> Stock:
         available, needed = min(assembled, complete_bundles(recipe, free)), {decode_id(part.sku) for part in recipe}
         rows = bundle_levels(stored, recipe, rows)
     suppliers = tuple(warehouse for warehouse, skus in untracked.items() if needed.issubset(skus))
-    return Stock(sku=sku, available=available, warehouses=_levels(rows), untracked_warehouses=suppliers)
+    units = {part.sku: part.quantity for part in recipe} if recipe else {stored: 1}
+    is_awaited = not available and any(row.incoming for row in counted)
+    return Stock(
+        sku=sku,
+        available=available,
+        warehouses=_levels(rows),
+        untracked_warehouses=suppliers,
+        next_available_on=context.backend.promises.next_available(units) if is_awaited else None,
+    )
 
 
 def list_stock(
@@ -56,6 +65,30 @@ def list_stock(
     return paginator.page(rows, lambda row: (row.warehouse, encode_id(row.sku)), _levels)
 
 
+def list_incoming_stock(
+    context: Context,
+    *,
+    warehouse: Id | None = None,
+    sku: Id | None = None,
+    delivery: Id | None = None,
+    limit: Limit = 50,
+    cursor: Cursor | None = None,
+) -> Page[IncomingStock]:
+    """List the deliveries and transfers that have outstanding units, by warehouse, SKU and reference."""
+    if warehouse:
+        check_warehouse(warehouse)
+    stored = sku and stored_id(sku, "sku")
+    paginator = Paginator(limit, "incoming", warehouse, stored, delivery)
+    after = paginator.start(cursor, tuple[_SortKey, _SortKey, Id])
+    query = StockQuery(models=context.backend.models)
+    rows = query.deliveries(warehouse=warehouse, sku=stored, delivery=delivery, after=after, limit=limit + 1)
+    return paginator.page(rows, lambda row: (row.warehouse, encode_id(row.sku), row.delivery), _incoming)
+
+
+def _incoming(rows: Sequence[DeliveryRow]) -> list[IncomingStock]:
+    return [IncomingStock(**asdict(row) | {"origin": row.origin or None}) for row in rows]
+
+
 def _levels(rows: Sequence[StockRow]) -> tuple[StockLevel, ...]:
     return msgspec.convert(rows, tuple[StockLevel, ...], from_attributes=True)
 
@@ -64,6 +97,7 @@ QUERIES = (
     Operation("GET", "/stock", Scope.READ, list_stock),
     Operation("GET", "/stock/{sku}", Scope.READ, get_stock),
 )
+INCOMING_QUERIES = (Operation("GET", "/incoming-stock", Scope.READ, list_incoming_stock),)
 COMMANDS = (
     command_operation(ReceiveStock, "/stock/{sku}/receive", Scope.WAREHOUSE),
     command_operation(AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),

@@ -21,6 +21,8 @@ def bundle_levels(sku: str, recipe: Recipe, components: Sequence[StockRow]) -> l
         on_hand = complete_bundles(recipe, {row.sku: row.on_hand for row in here})
         unallocated = complete_bundles(recipe, {row.sku: row.on_hand - row.allocated for row in here})
         available = complete_bundles(recipe, {row.sku: row.available for row in here})
+        with_incoming = complete_bundles(recipe, {row.sku: row.on_hand + row.incoming for row in here})
+        with_transfers = complete_bundles(recipe, {row.sku: row.on_hand + row.in_transit for row in here})
         rows.append(
             StockRow(
                 warehouse=warehouse,
@@ -33,6 +35,8 @@ def bundle_levels(sku: str, recipe: Recipe, components: Sequence[StockRow]) -> l
                 shipped=0,
                 adjusted=0,
                 updated_at=max(row.updated_at for row in here),
+                incoming=with_incoming - on_hand,
+                in_transit=with_transfers - on_hand,
             )
         )
     return rows

@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from datetime import date
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -25,6 +26,7 @@ from orderwright.application.engine.order_runner import (
     advance_order,
     view_of,
 )
+from orderwright.application.engine.promise_reader import PromiseReader
 from orderwright.application.engine.replacement_order_holds import hold_requests, read_replacements
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import (
@@ -40,8 +42,10 @@ from orderwright.domain.outside import LostCalls
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.process.restore import Restore
 from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.process.steps.recovery import stock_to_record
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.streams import category_of, require_order_id
@@ -72,9 +76,18 @@ class BatchProcessor:
     _max_part_size: int = MAX_PART_SIZE
     _just_read: frozenset[str] = frozenset()
     _restore: Restore | None = None
+    _promises: PromiseReader = field(init=False)
+    _expected_on: Mapping[str, date | None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.stock = StockCache(self.store.stock, self.store.now)
+        rules = PromiseRules(
+            warehouses=tuple(item.id for item in self.warehouses if not self.policy.setup_of(item.id).untracked),
+            has_warehouse_rule=self.policy.warehouse_rule is not None,
+            backorder_wait=self.policy.backorder_wait,
+            zone=self.policy.zone,
+        )
+        self._promises = PromiseReader(self.store, self.store.stock, rules)
 
     def process(
         self, inputs: Mapping[str, Inputs], options: RunnerOptions
@@ -87,6 +100,7 @@ class BatchProcessor:
         new = [order_id for order_id in inputs if order_id not in self.orders]
         self._load(new)
         self._just_read, self._restore = frozenset(new), self.latest_restore()
+        self._expected_on = self._dates_for_delay_emails(inputs)
         stock_streams = {
             order_id: self._required_stock(order_id, order_inputs, options) for order_id, order_inputs in inputs.items()
         }
@@ -155,6 +169,20 @@ class BatchProcessor:
             traceparent = _traceparent_of(events[order_id])
             self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy, traceparent)
 
+    def _dates_for_delay_emails(self, inputs: Mapping[str, Inputs]) -> dict[str, date | None]:
+        jobs = [
+            job
+            for order_id, order_inputs in inputs.items()
+            for job in order_inputs.to_start
+            if needs_promise_date(self.orders[order_id].view, job.key)
+        ]
+        promises = self._promises.promises([self.orders[job.key.order_id].view for job in jobs]) if jobs else ()
+        # An earlier release may have made the first attempt, which had no date and recorded nothing.
+        return {
+            job.key.order_id: promise.expected_on if job.attempts <= 1 else None
+            for job, promise in zip(jobs, promises, strict=True)
+        }
+
     def _may_hold_replacements(self, order_id: str, inputs: Inputs) -> bool:
         synced = any(job.key.step is Step.SYNC for job, _ in inputs.responses)
         return synced and bool(self.orders[order_id].view.returns.replacement_ids())
@@ -217,7 +245,12 @@ class BatchProcessor:
 
     def _context(self, book: StockBook) -> Context:
         return Context(
-            now=self.store.now(), policy=self.policy, warehouses=self.warehouses, stock=book, restore=self._restore
+            now=self.store.now(),
+            policy=self.policy,
+            warehouses=self.warehouses,
+            stock=book,
+            restore=self._restore,
+            expected_on=self._expected_on,
         )
 
     def _append(

@@ -22,6 +22,7 @@ from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy, StepFailed, steps
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.steps import Context, StepResult
+from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.streams import is_stock_stream
 
 
@@ -141,7 +142,7 @@ def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, options:
     """Apply the inputs to the order and run every follow-up step that can run now.
 
     A follow-up job that this worker will execute itself is stored as already claimed; the code calls it "carried". A
-    job that needs stock which is not loaded yet is also stored this way, and starts in the next batch.
+    job whose stock or promise date is not loaded yet is also stored this way, and starts in the next batch.
     """
     reach("before_turn", order.view.order_id)
     runner = _OrderRunner(order, context, options)
@@ -209,7 +210,8 @@ class _OrderRunner:
                 job = Job(key, 1, self._options.owner.epoch, dependency=required[key].dependency)
                 self._carried[key] = job
                 stock = steps.stock_to_begin(self._view, key, self._context.warehouses)
-                if any(stream not in self._context.stock for stream in stock):
+                lacks_date = needs_promise_date(self._view, key) and key.order_id not in self._context.expected_on
+                if lacks_date or any(stream not in self._context.stock for stream in stock):
                     self._deferred.append(job)
                 else:
                     self.begin(job)

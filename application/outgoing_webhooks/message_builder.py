@@ -1,6 +1,6 @@
 """Build outgoing webhook messages from a batch of stored events."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from hashlib import blake2b
@@ -9,6 +9,7 @@ from secrets import token_hex
 import msgspec
 
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.promise_reader import PromiseReader
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.feed.envelope import from_recorded
 from orderwright.application.outgoing_webhooks.events.base import EventType
@@ -16,9 +17,12 @@ from orderwright.application.ports.outgoing_webhooks import Message
 from orderwright.application.ports.store import EventStore, RecordedEvent, StockStore
 from orderwright.application.returns.queries import replacement_links
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
+from orderwright.domain.order import FulfillmentPlanned, OrderPlaced
+from orderwright.domain.order.state import has_backordered_units
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.streams import is_stock_stream, order_id_of, order_stream
+from orderwright.domain.values import by_line
 
 VERSION = 1
 
@@ -26,30 +30,36 @@ VERSION = 1
 class MessageBuilder:
     """Builds webhook messages. It loads the orders and stock for a whole page of events at once."""
 
-    def __init__(self, events: EventStore, stock: StockStore) -> None:
+    def __init__(self, events: EventStore, stock: StockStore, rules: PromiseRules | None = None) -> None:
         self._events = events
         self._stock = stock
+        self._promises = PromiseReader(events, stock, rules or PromiseRules())
 
     def build(
         self, page: Sequence[RecordedEvent], types: Sequence[EventType], sequence_offset: int
     ) -> Iterator[Message]:
         """Yield the messages of these types, in order for each subject. An event always gets the same webhook ID."""
-        for recorded, state in (*self._with_orders(page), *self._with_stock(page)):
+        orders = list(self._with_orders(page))
+        plans = {recorded.position: view for recorded, view in orders if isinstance(recorded.event, FulfillmentPlanned)}
+        promises = dict(zip(plans, self._promises.promises(list(plans.values())), strict=True)) if plans else {}
+        for recorded, state in (*orders, *self._with_stock(page)):
             envelope = from_recorded(recorded)
             subject = f"{envelope.warehouse} {envelope.sku}" if envelope.sku else envelope.order_id or ""
             for kind in types:
                 if type(recorded.event) in kind.sources and (data := kind.build(envelope, state)) is not None:
                     if isinstance(state, OrderView) and state.returns.link:
                         data = msgspec.structs.replace(data, original_order_id=decode_id(state.paid_order_id()))
+                    if promise := promises.get(recorded.position):
+                        data = msgspec.structs.replace(data, expected_on=promise.expected_on)
                     # The time distinguishes events that get the same position after a restore from backup.
                     identity = f"{kind.name} {recorded.position} {recorded.recorded_at.timestamp()}"
                     digest = blake2b(identity.encode(), digest_size=16).hexdigest()
                     body = _body(kind.name, recorded.recorded_at, recorded.position + sequence_offset, data)
                     yield Message(f"msg_{digest}", kind.name, subject, body)
 
-    def _with_orders(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
-        """Pair each event of an order with the order's state just after it."""
-        events = [recorded for recorded in page if not _is_stock(recorded)]
+    def _with_orders(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, OrderView]]:
+        """Pair each event of an order with the order's state just after it. Skip plans that add no backorder."""
+        events = [recorded for recorded in page if not (_is_stock(recorded) or _plans_no_backorder(recorded))]
         if not events:
             return
         histories = defaultdict(list)
@@ -62,7 +72,12 @@ class MessageBuilder:
             history = [past for stream in streams for past in histories[stream] if past.position <= recorded.position]
             if (link := links.get(order_id)) and link.stream not in streams:
                 history.append(link)  # regardless of its position, because it is stored just after `OrderPlaced`
-            yield recorded, view_of(order_id, history)
+            view = view_of(order_id, history)
+            if isinstance(recorded.event, FulfillmentPlanned):
+                before = view_of(order_id, [past for past in history if past.position != recorded.position])
+                if _backordered(view) <= _backordered(before):
+                    continue
+            yield recorded, view
 
     def _with_stock(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
         """Pair the last event of each stock stream with the current stock."""
@@ -87,6 +102,14 @@ def _body(name: str, at: datetime, sequence: int, data: object) -> str:
 
 def _is_stock(recorded: RecordedEvent) -> bool:
     return is_stock_stream(recorded.stream)
+
+
+def _plans_no_backorder(recorded: RecordedEvent) -> bool:
+    return isinstance(recorded.event, FulfillmentPlanned) and not has_backordered_units(recorded.event.backorders)
+
+
+def _backordered(view: OrderView) -> Counter[int]:
+    return by_line([backorder.units for backorder in view.order.backorders])
 
 
 def _streams(recorded: RecordedEvent) -> list[str]:

@@ -17,12 +17,12 @@ from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
-from orderwright.domain.process import StepSucceeded
+from orderwright.domain.process import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.order_problems import Item, order_items
 
 ROUTINE_EVENTS = frozenset(
     {
-        *(orders.OrderPlaced, orders.RiskAssessed, orders.FulfillmentPlanned, orders.OrderClosed),
+        *(orders.OrderPlaced, orders.RiskAssessed, orders.FulfillmentPlanned, orders.OrderClosed, DelayEmailPrepared),
         *(payments.AuthorizationStarted, payments.Authorized, payments.CaptureStarted, payments.Captured),
         *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
         *(payments.PaymentSyncRequested, payments.PaymentSynced),

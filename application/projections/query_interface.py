@@ -1,11 +1,12 @@
 """The interface for querying read models, with its filter and row types."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 
 from orderwright.application.projections.order_summary import OrderSummary
+from orderwright.domain.process.promise_dates import Supplies
 
 T = TypeVar("T")
 
@@ -191,6 +192,7 @@ class ReadModels(Protocol):
         after: tuple[str, str, str] | None = None,
         limit: int = 1000,
     ) -> list[DeliveryRow]: ...
+    def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies: ...
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False
     ) -> list[tuple[str, int, int]]: ...

@@ -1,4 +1,4 @@
-"""Query one order with its status and events. Reads the event store, so the result is always up to date."""
+"""Query one order with its status and events. Reads the event store, so only the promise dates can lag."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -17,11 +17,13 @@ from orderwright.application.projections.order_timeline import summarize
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.order_status import (
     BlockingReason,
+    describe_backorder,
     describe_custom_steps,
     describe_holds,
     describe_status,
 )
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes
+from orderwright.application.queries.promises import PromiseQuery
 from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepSignaled
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
@@ -119,6 +121,7 @@ class OrderDetailQuery:
     keys: Callable[[], KeyStore]
     breakers: Callable[[], BreakerControl]
     stall: Callable[[], Stall | None]
+    promises: PromiseQuery
 
     def get(self, order_id: str, *, personal_data: bool = False, as_of: AsOf | None = None) -> OrderDetail:
         """Return the order, or raise `CommandRefused`. The shop's customer ID is included even when redacted.
@@ -169,6 +172,7 @@ class OrderDetailQuery:
             unpaid=is_unpaid,
             hold=describe_holds(view),
             wait=describe_custom_steps(view),
+            backorder=describe_backorder(view, self.promises.of_orders([view])[0]),
         )
 
 

@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
 from orderwright.application.queries.display_formatting import STEPS, describe_service, format_duration, spaced
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
+from orderwright.domain.process.promise_dates import Promise
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.operator_actions import BreakerView
@@ -57,11 +59,12 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     unpaid: bool = False,
     hold: BlockingReason | None = None,
     wait: BlockingReason | None = None,
+    backorder: BlockingReason | None = None,
 ) -> BlockingReason:
     """Return the first status that applies, starting with those that need an operator.
 
     `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
-    result of `describe_holds`, and `wait` that of `describe_custom_steps`.
+    result of `describe_holds`, `wait` that of `describe_custom_steps`, and `backorder` that of `describe_backorder`.
     """
     return (
         _stuck(order, jobs, stalled, hold, unpaid=unpaid)
@@ -69,7 +72,7 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
         or _blocked_by_breaker(jobs, breakers, now)
         or _due(jobs, now)
         or wait
-        or _waiting(order, jobs, now)
+        or _waiting(order, jobs, now, backorder)
     )
 
 
@@ -96,6 +99,26 @@ def describe_custom_steps(view: OrderView) -> BlockingReason | None:
             return BlockingReason("stuck", message, task.run.reason)
     waiting = [task.label for task in tasks(view) if task.run.status == "waiting"]
     return BlockingReason("waits", f"Waiting for the step {' and the step '.join(waiting)}.") if waiting else None
+
+
+def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | None:
+    """Return the status of a backordered order, with the dates on which its stock is expected."""
+    if not (view.order.waits() and view.order.placed):
+        return None
+    missing = as_ordered(view.order.placed.bundles, [backorder.units for backorder in view.order.backorders])
+    message = _out_of_stock(sum(units.quantity for units in missing))
+    if promise.expected_on:
+        message += f" The stock is expected on {promise.expected_on}."
+    elif promise.too_late:
+        message += f" The stock is expected on {promise.too_late}, but the backorder expires first."
+    elif promise.lines:
+        dates = ", ".join(f"line {number} on {day}" for number, day in sorted(promise.lines.items()))
+        message += f" Stock is expected for {dates}; the rest has no date."
+    return BlockingReason("waits", message)
+
+
+def _out_of_stock(units: int) -> str:
+    return f"Backordered: {units} {'unit is' if units == 1 else 'units are'} out of stock."
 
 
 def _stuck(
@@ -161,23 +184,23 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
     )
 
 
-def _waiting(order: OrderState, jobs: Sequence[JobRow], now: datetime) -> BlockingReason:
+def _waiting(
+    order: OrderState, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None
+) -> BlockingReason:
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
         action = "the warehouse to ship" if to_ship else "the customer to collect"
         numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
-        return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.")
+        rest = f" {backorder.message}" if backorder else ""
+        return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.{rest}")
     if order.outcome is not None:  # a closed order does not wait for the checks of its cancelled labels
         jobs = [job for job in jobs if job.key.step is not Step.DELIVER]
     scheduled = sorted(
         (job for job in jobs if job.due_at > now), key=lambda job: (job.key.step is Step.EXPIRE, job.due_at)
     )
     if order.outcome is None and order.stage == "backordered":
-        missing = order.units_backordered
-        return BlockingReason(
-            "waits", f"Backordered: {missing} {'unit is' if missing == 1 else 'units are'} out of stock."
-        )
+        return backorder or BlockingReason("waits", _out_of_stock(order.units_backordered))
     if scheduled:
         job = scheduled[0]
         return BlockingReason(

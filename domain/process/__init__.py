@@ -2,6 +2,7 @@
 
 from orderwright.domain.process.events import (
     AttentionDismissed,
+    DelayEmailPrepared,
     MoneyOwedSettled,
     OutsideRefundApproved,
     ProcessEvent,
@@ -35,6 +36,7 @@ __all__ = [
     "AUTHORIZATION",
     "LIST_RECHECK",
     "AttentionDismissed",
+    "DelayEmailPrepared",
     "MoneyOwedSettled",
     "OrderStreamEvent",
     "OrderView",

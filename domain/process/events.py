@@ -4,7 +4,7 @@ Stored events must stay readable, so never rename an event class or a field. For
 CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
 """
 
-from datetime import datetime
+from datetime import date, datetime
 from enum import StrEnum
 from typing import Literal
 
@@ -116,6 +116,17 @@ class StepRestored(TimelineEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         return f"{_format_job(self)} restored manually"
+
+
+class DelayEmailPrepared(TimelineEvent, frozen=True, kw_only=True):
+    """The worker is about to send the delay email. Every attempt states these backordered `units` and this date."""
+
+    units: tuple[Units, ...]
+    expected_on: date | None
+    at: datetime
+
+    def summary(self) -> str:
+        return f"delay email prepared, {f'stock expected on {self.expected_on}' if self.expected_on else 'no date'}"
 
 
 class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
@@ -242,6 +253,7 @@ class RecoveryChecked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
 StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
 ProcessEvent = (
     StepEvent
+    | DelayEmailPrepared
     | AttentionDismissed
     | OutsideRefundApproved
     | MoneyOwedSettled

@@ -18,6 +18,7 @@ from orderwright.domain.payment import Payment
 from orderwright.domain.process.events import (
     AttentionDismissed,
     Debt,
+    DelayEmailPrepared,
     MoneyOwedSettled,
     OutsideRefundApproved,
     ProcessEvent,
@@ -73,6 +74,7 @@ class Process(Struct, frozen=True, kw_only=True):
     shop_changes: tuple[ShopChangeDetected, ...] = ()
     outside_refunds: tuple[OutsideRefundApproved, ...] = ()
     settled: Mapping[Debt, int] = field(default_factory=dict)
+    delay_email: DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
 
@@ -143,9 +145,11 @@ def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Proce
     return process
 
 
-def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
+def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: C901, PLR0911, PLR0912 - one case per event
     """Return the state after applying `event`."""
     match event:
+        case DelayEmailPrepared():
+            return replace(process, delay_email=event)
         case AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
         case ShopChangeDetected():

@@ -1,7 +1,7 @@
 """Timeouts and business settings for order processing."""
 
 from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 
 from msgspec import Struct
 
@@ -35,6 +35,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `return_window`: how long after its delivery a parcel's goods can be returned.
     - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
     - `sync_payments`: the gateway can report a payment's current state.
+    - `zone`: the shop's time zone, which determines when a delivery is overdue.
     """
 
     backorder_recheck: timedelta = timedelta(hours=1)
@@ -59,6 +60,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     return_window: timedelta = timedelta(days=30)
     paid_before: tuple[str, ...] = ()
     sync_payments: bool = False
+    zone: tzinfo = UTC
 
     def setup_of(self, warehouse: str) -> WarehouseSetup:
         """Return how the warehouse ships new parcels."""

@@ -520,7 +520,7 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
 def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:
     if "placed" in enabled:
         yield 0, Template.PLACED
-    if "delayed" in enabled and view.order.backorders and not view.order.closed:
+    if "delayed" in enabled and view.order.waits() and not view.order.closed:
         yield 0, Template.DELAYED
 
 

@@ -9,6 +9,7 @@ from orderwright.application.ports.outgoing_webhooks import OutgoingWebhookStore
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.coordination import Coordination
+from orderwright.entrypoints.bootstrap.process_config import promise_rules
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ class OutgoingWebhooks:
         dependencies = SenderDependencies(
             store=self.store(),
             open_feed=events.open_feed,
-            messages=MessageBuilder(events, events.stock),
+            messages=MessageBuilder(events, events.stock, promise_rules(self._settings)),
             open_client=self._client_factory(),
             keys=self._storage.key_store(),
             dead_letters=self._storage.dead_letters(),

@@ -16,6 +16,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.custom_steps.scheduling import dependency_name
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.infrastructure.gateways import providers
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
@@ -144,6 +145,17 @@ def policy(settings: Settings) -> Policy:
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
         sync_payments=settings.sync_payments or payments.reports_state,
         paid_before=payments.prepaid_token_prefixes,
+        zone=settings.zone,
+    )
+
+
+def promise_rules(settings: Settings, *, knows_warehouses: bool = True) -> PromiseRules:
+    """Build the settings that promise dates depend on."""
+    return PromiseRules(
+        warehouses=tuple(item.id for item in settings.warehouses if item.skus is None) if knows_warehouses else None,
+        has_warehouse_rule=bool(settings.warehouse_rule),
+        backorder_wait=timedelta(seconds=settings.backorder_wait_s),
+        zone=settings.zone,
     )
 
 

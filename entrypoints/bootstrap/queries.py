@@ -8,7 +8,7 @@ from orderwright.application.concurrency.once import once
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, LiveSettings
-from orderwright.entrypoints.bootstrap.process_config import policy
+from orderwright.entrypoints.bootstrap.process_config import policy, promise_rules
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.order_list import OrderListQuery
     from orderwright.application.queries.pipeline_overview import PipelineQuery
     from orderwright.application.queries.point_in_time import HistoryStore
+    from orderwright.application.queries.promises import PromiseQuery
     from orderwright.application.queries.reconciliation import ReconciliationQuery
     from orderwright.application.queries.stock import StockQuery
     from orderwright.application.returns.queries import ReturnsQuery
@@ -77,7 +78,14 @@ class Queries:
             keys=self._storage.display_key_store,
             breakers=self._breakers.control,
             stall=self._stall,
+            promises=self.promises(),
         )
+
+    def promises(self, *, knows_warehouses: bool = True) -> "PromiseQuery":
+        from orderwright.application.queries.promises import PromiseQuery
+
+        rules = promise_rules(self._settings, knows_warehouses=knows_warehouses)
+        return PromiseQuery(models=self._storage.read_models(), rules=rules, now=self.now)
 
     @property
     @once

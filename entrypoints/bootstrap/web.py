@@ -33,6 +33,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         store=storage.store(),
         bundles=storage.store().bundles,
         models=storage.read_models(),
+        promises=runtime.queries.promises(knows_warehouses=knows_warehouses),
         tracking_url=runtime.queries.tracking_url(),
         warehouses=[warehouse.id for warehouse in runtime.settings.warehouses] if knows_warehouses else (),
         untracked_skus={item.id: set(item.skus) for item in runtime.settings.warehouses if item.skus is not None},

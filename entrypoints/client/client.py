@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 from orderwright.application.api import bundles, events, orders, returns, shipping, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
-from orderwright.application.api.models import Order, Page, Stock
+from orderwright.application.api.models import IncomingStock, Order, Page, Stock
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
@@ -246,9 +246,35 @@ class Client:
             sku: The SKU of a product or a bundle. A bundle is available where all of its components are.
 
         Returns:
-            The available units, in total and by warehouse. An unknown SKU has none.
+            The available units, in total and by warehouse. An unknown SKU has none. If none is available,
+            `next_available_on` says when an incoming delivery changes that.
         """
         return self._call(stock.get_stock, sku=sku)
+
+    def list_incoming_stock(
+        self,
+        *,
+        warehouse: str | None = None,
+        sku: str | None = None,
+        delivery: str | None = None,
+        limit: int = 50,
+        cursor: str | None = None,
+    ) -> Page[IncomingStock]:
+        """List the deliveries and transfers that have outstanding units, sorted by warehouse, SKU and reference.
+
+        Args:
+            warehouse: Only deliveries to this warehouse.
+            sku: Only deliveries of this SKU.
+            delivery: Only the delivery with this reference.
+            limit: The page size, up to 200.
+            cursor: The `next_cursor` of the previous page.
+
+        Returns:
+            One page, with an item for each SKU of a delivery.
+        """
+        return self._call(
+            stock.list_incoming_stock, warehouse=warehouse, sku=sku, delivery=delivery, limit=limit, cursor=cursor
+        )
 
     def set_bundle(self, sku: str, components: Iterable[BundleComponent]) -> BundleChange:
         """Define a bundle, or replace its components. Orders that were already accepted do not change.

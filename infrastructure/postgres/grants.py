@@ -32,6 +32,8 @@ _READ_MODELS = (
     "stock_levels_v1",
     "stock_backorders_v1",
     "stock_deliveries_v1",
+    "stock_queue_v1",
+    "stock_queue_blocks_v1",
     "order_articles_v1",
     "order_rates_v1",
     "decisions_v1",

@@ -6,7 +6,7 @@ The marker PYTEST_DONT_REWRITE in this docstring stops pytest from warning when 
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from enum import Enum
 from typing import Any, Literal, TypeVar, get_args, get_origin
 
@@ -26,7 +26,13 @@ pytest_plugins = ["orderwright.entrypoints.testing.fixtures"]
 
 E = TypeVar("E", bound=Struct)
 _TIME = datetime(2026, 1, 1, tzinfo=UTC)
-_PLACEHOLDERS: dict[Any, object] = {str: "test", int: 1, datetime: _TIME, Money: Money(amount=0, currency="EUR")}
+_PLACEHOLDERS: dict[Any, object] = {
+    str: "test",
+    int: 1,
+    datetime: _TIME,
+    date: _TIME.date(),
+    Money: Money(amount=0, currency="EUR"),
+}
 
 
 def project(projection: type[Projection], events: Iterable[Event | Envelope[Any]]) -> dict[str, list[dict[str, Any]]]:

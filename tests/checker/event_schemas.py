@@ -318,6 +318,7 @@ SHAPES |= {
         "at": "timestamp",
         "needs_review?": "flag",
     },
+    "DelayEmailPrepared": {"units": [UNITS], "expected_on": "date?", "at": "timestamp"},
     "RecoveryRequested": {"at": "timestamp"},
     "RecoveryChecked": {
         "restored_at": "timestamp",

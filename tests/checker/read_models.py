@@ -176,6 +176,17 @@ def _stock_levels(evidence: Evidence, events: list[Event]) -> Findings:
     yield from _compare("stock_backorders", rows, queue)
     rows = _indexed(evidence.rows("stock_deliveries_v1"), "warehouse", "sku", "delivery")
     yield from _compare("stock_deliveries", rows, deliveries)
+    if "stock_queue_v1" in evidence.tables:
+        yield from _queue_sequence(evidence.rows("stock_queue_v1"), streams)
+
+
+def _queue_sequence(rows: Iterable[Row], streams: Mapping[str, list[Event]]) -> Findings:
+    stored: dict[str, list[tuple[str, int]]] = {}
+    for row in sorted(rows, key=lambda row: row["place"]):
+        stored.setdefault(f"{row['warehouse']}+{row['sku']}", []).append((row["order_id"], row["backordered"]))
+    for subject in stored.keys() | streams.keys():
+        if stored.get(subject, []) != list(fold_stock(streams.get(subject, ())).queue.items()):
+            yield "stock_queue", f"the queue of {subject} differs from its events"
 
 
 _CHECKS: dict[str, Callable[[Evidence, list[Event]], Findings]] = {

@@ -27,6 +27,7 @@ TABLES = (
     "stock_levels_v1",
     "stock_backorders_v1",
     "stock_deliveries_v1",
+    "stock_queue_v1",
     "leases",
     "breakers",
     "breaker_transitions",

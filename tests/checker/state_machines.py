@@ -536,7 +536,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR
     for event in events:
         if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"}:
             continue
-        if event.type in {"RecoveryRequested", "RecoveryChecked"} or event.type.startswith("CustomStep"):
+        if event.type in {"RecoveryRequested", "RecoveryChecked", "DelayEmailPrepared"} or "CustomStep" in event.type:
             continue
         run = (event.data["step"], event.data["part"], event.data["ordinal"])
         match event.type:

@@ -761,6 +761,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "StepSucceeded": _succeeded,
     "StepFailed": _failed,
     "StepRetried": _retried,
+    "DelayEmailPrepared": _require_placed,
     "StepDiscarded": _require_placed,
     "StepRestored": _require_placed,
     "CustomStepsPlanned": _require_placed,  # `step_checks` checks these events

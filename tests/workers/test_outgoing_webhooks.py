@@ -110,13 +110,14 @@ def test_order_events_arrive_signed_and_in_order(shop, webhooks):
     receiver, order_id, sku = webhooks.add("order.*", "parcel.*", "payment.*"), encode_id("#7/é"), encode_id("a+b")
     shop.receive(sku)
     shop.place_lines(order_id, OrderLine(number=1, sku=sku, quantity=2, amount=900, line_id="L1"))
-    drive(shop, lambda: shop.closed(order_id), shop.worker(), wake_ready_jobs=True)
+    shop.worker()
+    drive(shop, lambda: shop.closed(order_id) and shop.view("earlier").order.waits(), wake_ready_jobs=True)
     webhooks.send()
     view, events = shop.view(order_id), receiver.events()
-    data = {event["type"]: event["data"] for event in events}
+    data = {event["type"]: event["data"] for event in events if event["data"]["order_id"] != "earlier"}
     assert sorted(data) == ["order.accepted", "order.closed", "parcel.delivered", "parcel.shipped", "payment.captured"]
     assert events == sorted(events, key=lambda event: event["sequence"])
-    assert receiver.types("earlier") == []
+    assert receiver.types("earlier") == ["order.backordered"]  # it was accepted before the endpoint was added
     assert data["parcel.shipped"] == {
         "order_id": "#7/é",
         "original_order_id": None,

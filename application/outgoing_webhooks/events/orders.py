@@ -1,5 +1,7 @@
 """The outgoing webhook events about orders. The package docstring states the rules for payloads."""
 
+from datetime import date
+
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
 from orderwright.domain import order
@@ -30,6 +32,14 @@ class OrderHold(OrderPayload, frozen=True):
     name: str
     rule_reason: str | None
     hold_names: list[str]
+
+
+class BackorderedOrder(OrderPayload, frozen=True):
+    """`lines` has all units that the order waits for. `expected_on` is the day on which all are expected in stock."""
+
+    order_id: str
+    lines: list[Line]
+    expected_on: date | None = None
 
 
 class Cancellation(OrderPayload, frozen=True):
@@ -86,6 +96,12 @@ def _hold(envelope: Envelope[order.HoldPlaced | order.HoldReleased], view: Order
     return OrderHold(decode_id(view.order_id), event.reason, reasons, name, rule_reason or None, sorted(active))
 
 
+def _backordered(envelope: Envelope[order.FulfillmentPlanned], view: OrderView) -> BackorderedOrder:
+    """`MessageBuilder` selects the plans that add backorders, and sets the date."""
+    units = [backorder.units for backorder in view.order.backorders if backorder.units.quantity]
+    return BackorderedOrder(envelope.order_id or "", payload_lines(units, view))
+
+
 def _cancelled(envelope: Envelope[order.LinesCancelled], view: OrderView) -> Cancellation | None:
     if not (envelope.event.units and view.order.placed):
         return None
@@ -120,6 +136,12 @@ EVENT_TYPES = (
     EventType("order.accepted", "An order was validated and stored.", (order.OrderPlaced,), _accepted),
     EventType("order.held", "An order was put on hold.", (order.HoldPlaced,), _hold),
     EventType("order.released", "One hold of an order was released.", (order.HoldReleased,), _hold),
+    EventType(
+        "order.backordered",
+        "An order began to wait for stock, or waits for more units. A change of the date sends nothing.",
+        (order.FulfillmentPlanned,),
+        _backordered,
+    ),
     EventType("order.cancelled", "Some or all units were cancelled.", (order.LinesCancelled,), _cancelled),
     EventType(
         "order.edited",

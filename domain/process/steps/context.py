@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import Any
 
 from msgspec import Struct, field
@@ -105,13 +105,17 @@ def backordered_elsewhere(book: StockBook, stream: str, others: Sequence[str], c
 
 
 class Context(Struct, frozen=True, kw_only=True):
-    """A step's inputs besides the order: the database time, policy, warehouses, stock and the latest restore."""
+    """A step's inputs besides the order: the database time, policy, warehouses, stock and the latest restore.
+
+    `expected_on` has the promise date of each order whose delay email is about to be prepared.
+    """
 
     now: datetime
     policy: Policy = field(default_factory=Policy)
     warehouses: tuple[Warehouse, ...] = ()
     stock: StockBook = field(default_factory=lambda: StockBook({}))
     restore: Restore | None = None
+    expected_on: Mapping[str, date | None] = field(default_factory=dict)
 
 
 class StepResult(Struct, frozen=True, kw_only=True):

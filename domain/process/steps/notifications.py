@@ -5,11 +5,18 @@ from collections.abc import Sequence
 from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.events import StepSucceeded
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.events import DelayEmailPrepared, StepSucceeded
+from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.ordinals import ReturnEmail, Template, parse_email
-from orderwright.domain.process.steps.context import Context, StepResult, require_placed, unexpected_response
+from orderwright.domain.process.steps.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    require_placed,
+    unexpected_response,
+)
 from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.streams import process_stream
 from orderwright.domain.values import Units
@@ -20,9 +27,19 @@ EmailContent = tuple[str, tuple[tuple[str, str], ...]]
 _MAX_LISTED_LINES = 20
 
 
-def begin_notify(view: OrderView, key: JobKey, _context: Context) -> StepResult:
+def needs_promise_date(view: OrderView, key: JobKey) -> bool:
+    """Return whether `begin_notify` reads `Context.expected_on` for this job."""
+    return key.step is Step.NOTIFY and key.ordinal == Template.DELAYED and view.process.delay_email is None
+
+
+def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Build the email request. A retry has the same content even if the order has changed since."""
-    template, variables = _email_content(view, key)
+    changes: Changes = ()
+    if needs_promise_date(view, key):
+        units = tuple(backorder.units for backorder in view.order.backorders if backorder.units.quantity)
+        prepared = DelayEmailPrepared(units=units, expected_on=context.expected_on.get(key.order_id), at=context.now)
+        changes = ((process_stream(key.order_id), (prepared,)),)
+    template, variables = _email_content(after(view, changes), key)
     if require_placed(view).language:
         variables = (*variables, ("language", require_placed(view).language))
     request = outside.NotifyCustomer(
@@ -33,7 +50,7 @@ def begin_notify(view: OrderView, key: JobKey, _context: Context) -> StepResult:
         facts=variables,
         label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
     )
-    return StepResult(request=request)
+    return StepResult(changes=changes, request=request)
 
 
 def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -66,8 +83,9 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: C901,
                 _lines_variable(view, ordered),
                 *_amount_variables(placed.total.amount, placed.total.currency),
             )
-        case Template.DELAYED:
-            return "order_delayed", (_lines_variable(view, [backorder.units for backorder in view.order.backorders]),)
+        case Template.DELAYED if prepared := view.process.delay_email:
+            day = [("expected_on", prepared.expected_on.isoformat())] if prepared.expected_on else []
+            return "order_delayed", (_lines_variable(view, prepared.units), *day)
         case Template.REFUNDED:
             refund = view.payment.refunds[number]
             return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)

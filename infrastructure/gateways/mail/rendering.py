@@ -22,6 +22,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.infrastructure.gateways.mail.locale_formatting import format_long_date, language_fallbacks, locale
 from orderwright.infrastructure.gateways.mail.template_context import (
+    DEFAULTS,
     EMAIL_SAMPLES,
     OPTIONAL_EMAILS,
     Variables,
@@ -74,6 +75,7 @@ class EmailRenderer:
         language = self._select_language(name, preferred)
         locale_ = _select_locale(preferred, language)
         values = {
+            **DEFAULTS.get(name, {}),
             **build_context(facts, locale_, self._links),
             "order": one_line(order),
             "name": one_line(to),

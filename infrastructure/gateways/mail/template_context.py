@@ -43,7 +43,7 @@ _EDITS: tuple[Variables, ...] = tuple(
 
 EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "order_placed": tuple({**lines, "amount": "1990", "currency": "EUR"} for lines in _LINES),
-    "order_delayed": _LINES,
+    "order_delayed": ({**_LINES[0], "expected_on": "2027-01-15"}, _LINES[1]),
     "order_edited": _EDITS,
     "parcel_shipped": ({"tracking": "1Z999", "carrier": "UPS"}, {"tracking": "1Z999"}, {"tracking": ""}),
     "ready_for_pickup": tuple({**lines, "store": "MAIN"} for lines in _LINES),
@@ -55,6 +55,9 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     **_RETURN_EMAILS,
 }
 """Every email template name, with sample variables that exercise its branches during validation."""
+
+DEFAULTS: Mapping[str, Variables] = {"order_delayed": {"expected_on": ""}}
+"""The values of variables that a request may omit, by email."""
 
 OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "order_edited", "ready_for_pickup", *_RETURN_EMAILS})
 """Emails that not every shop sends. A language may omit them, in which case English is used."""

@@ -21,6 +21,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.stock import StockEvent
 from orderwright.domain.streams import ORDER_CATEGORIES
+from orderwright.infrastructure.postgres.projections.backorder_queue import BLOCKS, QUEUE, update_queues
 from orderwright.infrastructure.postgres.projections.order_problems import Attention
 from orderwright.infrastructure.postgres.projections.reporting_tables import Overview
 from orderwright.infrastructure.postgres.queries import load
@@ -110,6 +111,7 @@ class StockLevels(Projection):
         | {"expected_on": "date", "origin": "text", "announced_at": "timestamptz"},
         key=["warehouse", "sku", "delivery"],
     )
+    queue, queue_blocks = QUEUE, BLOCKS
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         changed = stock_levels.project(self._read(store, events), events)
@@ -124,6 +126,7 @@ class StockLevels(Projection):
             store.delete(self.deliveries, ended)
         if incoming := [row for row in changed.deliveries.values() if row]:
             store.upsert(self.deliveries, map(attrgetter(*self.deliveries.columns), incoming))
+        update_queues(store, events)
 
     def _read(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> StockRows:
         keys = _columns({stock_levels.stock_key(event) for event in events}, "warehouses", "skus")

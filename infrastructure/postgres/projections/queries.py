@@ -3,10 +3,10 @@
 Queries for lists return a limited number of rows at a time and use keyset pagination.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any
 
 from psycopg.sql import SQL
@@ -25,6 +25,7 @@ from orderwright.application.projections.query_interface import (
     StockRow,
     Total,
 )
+from orderwright.domain.process.promise_dates import Arrival, Place, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.infrastructure.postgres.database import Connection, Database
 from orderwright.infrastructure.postgres.event_rows import decode_rows
@@ -130,6 +131,19 @@ class ReadModelQueries:
         with self._connection() as connection:  # not prepared, because the filters determine the best index
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
             return [DeliveryRow(*row) for row in rows]
+
+    def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies:
+        """Return the stock, queue and dated deliveries of these SKUs, with the places of these orders."""
+        supplies: dict[str, dict[str, Supply]] = {}
+        rows = self._rows("supplies", {"skus": list(skus), "orders": list(order_ids)})
+        for sku, warehouse, unallocated, claimed, arrivals, places in rows:
+            supplies.setdefault(sku, {})[warehouse] = Supply(
+                unallocated=unallocated,
+                claimed=claimed,
+                arrivals=[Arrival(date.fromisoformat(day), *rest) for day, *rest in arrivals or ()],
+                places={order_id: Place(*place) for order_id, place in (places or {}).items()},
+            )
+        return supplies
 
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False

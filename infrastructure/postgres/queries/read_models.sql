@@ -85,6 +85,32 @@ WHERE (%(sku)s::text IS NULL OR d.sku = %(sku)s) AND (%(warehouse)s::text IS NUL
 ORDER BY d.warehouse, d.sku, d.delivery
 LIMIT %(limit)s
 
+-- name: ordered_complete
+SELECT line ->> 'sku', o.id, sum((line ->> 'quantity')::bigint)::bigint
+FROM unnest(%(orders)s::text[]) AS o(id)
+CROSS JOIN LATERAL (SELECT data FROM events WHERE stream = 'order-' || o.id AND version = 1 LIMIT 1) AS e
+CROSS JOIN jsonb_array_elements(e.data -> 'lines') AS line
+WHERE e.data ->> 'policy' = 'ship-complete'
+GROUP BY 1, 2
+
+-- One statement, so that the levels, queues and deliveries are from the same moment.
+-- name: supplies
+SELECT l.sku, l.warehouse, l.on_hand - l.allocated,
+    (SELECT coalesce(sum(b.claimed), 0)::bigint FROM stock_queue_blocks_v1 b
+     WHERE b.sku = l.sku AND b.warehouse = l.warehouse),
+    (SELECT json_agg(json_build_array(d.expected_on, d.delivery, d.outstanding)) FROM stock_deliveries_v1 d
+     WHERE d.sku = l.sku AND d.warehouse = l.warehouse AND d.expected_on IS NOT NULL),
+    (SELECT json_object_agg(q.order_id, json_build_array(
+        (SELECT coalesce(sum(b.claimed), 0) FROM stock_queue_blocks_v1 b
+         WHERE b.sku = q.sku AND b.warehouse = q.warehouse AND b.block < q.block)
+        + (SELECT coalesce(sum(greatest(a.backordered, a.ordered_complete)), 0) FROM stock_queue_v1 a
+           WHERE a.block = q.block AND a.sku = q.sku AND a.warehouse = q.warehouse AND a.place < q.place),
+        greatest(q.backordered, q.ordered_complete), q.backordered))
+     FROM stock_queue_v1 q
+     WHERE q.order_id = ANY (%(orders)b::text[]) AND q.sku = l.sku AND q.warehouse = l.warehouse)
+FROM stock_levels_v1 l
+WHERE l.sku = ANY (%(skus)b::text[])
+
 -- name: rates
 SELECT r.minute, r.accepted, r.closed, r.died
 FROM order_rates_v1 r

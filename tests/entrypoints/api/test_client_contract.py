@@ -4,7 +4,7 @@ import json
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import psycopg
 import pytest
@@ -22,13 +22,17 @@ from orderwright import (
     commands,
 )
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.settings.startup_settings import load
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.application.submission import MAX_BYTES
 from orderwright.commands import KeyConflict, Money, Status
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, VersionConflict
 from orderwright.domain.process import Policy
+from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.events import HoldPlaced
+from orderwright.models import BundleComponent
 from tests.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.corpus import document
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
@@ -162,6 +166,33 @@ def test_backorders_reduce_the_available_stock_but_not_below_zero(client, shop, 
         stock = client.get_stock("cup")
         assert (stock.available, [level.available for level in stock.warehouses]) == (total, [0, 5])
     assert client.call("list_stock").items == stock.warehouses
+
+
+def test_incoming_stock_gives_dates_to_backorders_and_to_new_orders(client, shop, database):
+    soon, later = (datetime.now(UTC).date() + timedelta(days=days) for days in (3, 9))
+    client.set_bundle("set", [BundleComponent(sku="cup", quantity=2), BundleComponent(sku="pot", quantity=1)])
+    client.execute(commands.ReceiveStock("WEST", "pot", 3, delivery="d1"))
+    client.execute(commands.TransferStock("WEST", "pot", 3, destination="MAIN", delivery="T/1", date=soon))
+    for delivery, quantity, day in (("PO 1", 4, soon), ("PO 2", 1, later)):
+        client.execute(commands.ExpectStock("MAIN", "cup", quantity, delivery=delivery, date=day))
+    shop.place("o1")
+    shop.worker(warehouses=(Warehouse(id="MAIN"), Warehouse(id="WEST")))
+    drive(shop, lambda: bool(shop.view("o1").order.backorders), wake_ready_jobs=True)
+    assert client.get_order("o1").expected_on is None  # the projector is behind
+    catch_up(database)
+
+    order = client.get_order("o1")
+    assert [order.expected_on, *(line.expected_on for line in order.lines)] == [soon] * 3
+    assert client.list_orders().items == (order,)
+    stock = [client.get_stock(sku) for sku in ("cup", "pot", "set")]
+    assert [(item.available, item.next_available_on) for item in stock] == [(0, soon), (0, soon), (0, later)]
+    assert [(item.warehouses[0].incoming, item.warehouses[0].in_transit) for item in stock] == [(5, 0), (3, 3), (2, 0)]
+    first = client.list_incoming_stock(limit=1)
+    items = first.items + client.list_incoming_stock(cursor=first.next_cursor).items
+    assert [(item.delivery, item.origin) for item in items] == [("PO 1", None), ("PO 2", None), ("T/1", "WEST")]
+    assert client.list_incoming_stock(sku="pot", warehouse="MAIN", delivery="T/1").items == items[2:]
+    with Runtime(load({"database_url": database})[0]) as runtime:
+        assert runtime.queries.order_detail.get("o1").status.message.endswith(f"The stock is expected on {soon}.")
 
 
 def test_a_command_that_keeps_conflicting_with_other_writers_is_a_transient_error(client, monkeypatch):

@@ -85,6 +85,14 @@ def test_amounts_have_the_decimals_of_their_currency(minor_units: str, currency:
     assert f"refunded {shown} for" in render("refunded", {"amount": minor_units, "currency": currency}).text
 
 
+@pytest.mark.parametrize(("language", "shown"), [("en", "by January 15, 2027."), ("de", "bis zum 15. Januar 2027 ")])
+def test_delay_email_states_the_expected_date_if_there_is_one(language: str, shown: str) -> None:
+    dated = render("order_delayed", {"lines": "1 x A", "expected_on": "2027-01-15"}, language=language)
+    assert shown in dated.text
+    assert shown in (dated.html or "")
+    assert shown.split(maxsplit=1)[0] + " " not in render("order_delayed", {"lines": "1 x A"}, language=language).text
+
+
 def test_shipping_email_links_to_the_tracking_page() -> None:
     pattern = "https://carrier.example/?id={tracking}"
     email = render("parcel_shipped", {"tracking": 'A&"1'}, tracking_url=pattern)

@@ -1,15 +1,19 @@
-"""Test transfers and incoming deliveries in the stock read model."""
+"""Test transfers, incoming deliveries and backorder queues in the stock read model."""
 
+from contextlib import closing
 from datetime import date
 
 import pytest
 
 from orderwright.domain import stock as stocks
+from orderwright.domain.order import ShippingPolicy
+from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import verify
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 from tests.application.projections.histories import START, store_events
-from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.domain.examples import an_order
+from tests.infrastructure.postgres.projections.helpers import catch_up, execute
 
 NORTH, SOUTH, DAY = "stock-north+mug", "stock-south+mug", date(2026, 2, 1)
 BY = {"by": "cli:test", "at": START}
@@ -56,3 +60,29 @@ def test_levels_and_deliveries_follow_transfers_receipts_and_cancellations(datab
     assert (transfer.quantity, transfer.outstanding, transfer.expected_on, transfer.origin) == (5, 3, None, "south")
     assert queries.deliveries(after=("north", "mug", "PO-1")) == [transfer]
     assert verify(database) == []
+
+
+def test_the_migrations_derive_the_new_columns_and_the_queues_from_existing_events(database):
+    cups, joined = "stock-north+cup", stocks.StockBackordered
+    history = [
+        ("order-o1", an_order(policy=ShippingPolicy.COMPLETE)),
+        *((cups, joined(order_id=name, quantity=1)) for name in ("again", "o1", "held", "gone")),
+        *((cups, joined(order_id=f"q{number}", quantity=2)) for number in range(300)),
+        *((cups, stocks.BackorderWithdrawn(order_id=name)) for name in ("again", "gone")),
+        *((cups, joined(order_id=name, quantity=units)) for name, units in (("again", 4), ("held", 0))),
+        *((NORTH, stocks.StockAdjusted(quantity=units, reason="count", **BY)) for units in (1, -1)),
+    ]
+    store_events(database, history)
+    catch_up(database, models=["stock_levels"])
+    assert verify(database, ["stock_levels"]) == []
+    store_events(database, [(cups, joined(order_id="not-projected", quantity=1))])
+    execute(database, "DROP TABLE stock_deliveries_v1, stock_queue_v1, stock_queue_blocks_v1")
+    execute(database, "ALTER TABLE stock_levels_v1 DROP transferred, DROP known")
+    execute(database, "DELETE FROM orderwright_migrations WHERE version IN (63, 65)")
+
+    migrate.up(database)
+    assert verify(database, ["stock_levels"]) == []
+    with closing(Database(database, size=1)) as pool:
+        supply = ReadModelQueries(pool).supplies(["cup"], ["o1", "held", "q200", "again", "gone"])["cup"]["north"]
+    assert supply.claimed == 607
+    assert supply.places == {"o1": (0, 3, 1), "held": (3, 0, 0), "q200": (403, 2, 2), "again": (603, 4, 4)}
