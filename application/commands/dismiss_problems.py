@@ -9,7 +9,7 @@ from orderwright.application.commands.validation import required_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundSettled, SettleRefund
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, OrderView, process_stream
-from orderwright.domain.process.order_problems import Item, money_owed, order_items
+from orderwright.domain.process.order_problems import Item, money_owed, order_items, possible_unknown_skus
 from orderwright.domain.process.steps.context import Changes, on_payment
 
 
@@ -37,7 +37,8 @@ class DismissItem(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.item in view.process.dismissed:
             return ()
-        item = _find(order_items(view), self.item, "open item with the key")
+        backordered = [item for item in possible_unknown_skus(view).values() if item.key == self.item]
+        item = _find(backordered or order_items(view), self.item, "open item with the key")
         if not (item.kind.dismissible and item.dismissible):
             raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
         note = context.encrypt(view, self.note)

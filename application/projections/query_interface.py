@@ -76,10 +76,23 @@ class DeliveryRow:
     announced_at: datetime
 
 
+class OverdueRow(NamedTuple):
+    """The overdue SKUs of one delivery or transfer, with their earliest date and announcement."""
+
+    delivery: str
+    warehouses: Sequence[str]
+    skus: int
+    units: int
+    expected_on: date | None
+    announced_at: datetime
+    is_transfer: bool
+
+
 class AttentionRow(NamedTuple):
     """A problem that needs an operator's attention.
 
-    For a job, `problem` is only a short phrase, which the caller completes. A rejected message has no `order_id`.
+    For a job or an unknown SKU, `problem` is only a short phrase or the SKU, which the caller completes. A rejected
+    message and a delivery have no `order_id`.
     """
 
     kind: str
@@ -201,6 +214,7 @@ class ReadModels(Protocol):
         self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool
     ) -> list[AttentionRow]: ...
     def attention_counts(self, *, stalled: bool) -> dict[str, int]: ...
+    def overdue_deliveries(self, today: date, sent_before: datetime) -> list[OverdueRow]: ...
     def rates(self, minutes: int) -> list[Rate]: ...
     def decisions(self, limit: int) -> list[Decision]: ...
     def counts(self) -> dict[str, int]: ...

@@ -1,7 +1,7 @@
 """List the problems that need an operator's attention.
 
-The list covers failed jobs, rejected messages, stalled orders, tripped circuit breakers and order-specific problems
-such as payment disputes.
+The list covers failed jobs, rejected messages, stalled orders, tripped circuit breakers, overdue deliveries and
+order-specific problems such as payment disputes.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -15,10 +15,11 @@ from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.job_queue_repair import recovery_commands
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
 from orderwright.application.queries.display_formatting import describe_service
+from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.order_problems import Kind
+from orderwright.domain.process.order_problems import Kind, unknown_sku_item
 from orderwright.domain.values import Money
 
 MAX_LAG_S = 30.0
@@ -27,7 +28,10 @@ MAX_LAG_S = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttentionItem:
-    """A problem, the recommended action and its CLI command. For a circuit breaker, `key` is the service name."""
+    """A problem, the recommended action and its CLI command. For a circuit breaker, `key` is the service name.
+
+    `subject` is the unknown SKU, or the ID of the overdue delivery.
+    """
 
     kind: Kind
     key: str
@@ -38,6 +42,7 @@ class AttentionItem:
     order_id: str | None = None
     amount: Money | None = None
     dead_letter_id: int | None = None
+    subject: str = ""
 
 
 class AttentionPage(NamedTuple):
@@ -49,12 +54,13 @@ class AttentionPage(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttentionQuery:
-    """Lists open problems. The query time depends on the number of problems, not on the number of orders."""
+    """Lists open problems. The query time depends on the problems, backorders and deliveries, not on all orders."""
 
     models: ReadModels
     breakers: BreakerControl
     stall: Callable[[], Stall | None]
     projections: Callable[[Sequence[str]], Sequence[ProjectionStatus]]
+    overdue: Callable[[], OverdueDeliveries]
 
     def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
         """Return `limit` items, newest first. The first page also starts with all breakers.
@@ -64,6 +70,9 @@ class AttentionQuery:
         stall = self.stall()
         cursor = _parse_cursor(after) if after else None
         rows = self.models.attention(kind, limit=limit + 1, after=cursor, stalled=stall is not None)
+        if kind in {None, Kind.OVERDUE_DELIVERY}:
+            rows += [row for row in self.overdue().items(self.models) if not cursor or _position(row) < cursor]
+            rows.sort(key=_position, reverse=True)
         breakers = self._breakers() if not after and kind in {None, Kind.BREAKER} else ()
         items = [*breakers, *(_item(row, stall) for row in rows[:limit])]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
@@ -71,6 +80,7 @@ class AttentionQuery:
     def counts(self) -> dict[Kind, int]:
         """Return the number of items of each kind that has any."""
         counts = self.models.attention_counts(stalled=self.stall() is not None)
+        counts[Kind.OVERDUE_DELIVERY] = len(self.overdue().items(self.models))
         counts[Kind.BREAKER] = len(self._tripped_or_forced())
         return {kind: counts[kind] for kind in Kind if counts.get(kind)}
 
@@ -108,12 +118,18 @@ def _describe(breaker: BreakerView, operator: str) -> str:
 
 def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
     kind, problem, action, command = Kind(row.kind), row.problem, row.action, row.command
+    subject = ""
     if kind is Kind.DEAD_LETTER:
         problem, action = f"Open {problem}", "Fix the cause and retry it, or discard it."
         command = f"orderwright dlq show {row.dead_letter_id}"
     elif kind is Kind.DISCARDED:
         problem, action = f"Blocked by a discarded {problem}", "Restore the dead letter, or cancel the order."
         command = recovery_commands(row.order_id)
+    elif kind is Kind.UNKNOWN_SKU:
+        item, subject = unknown_sku_item(row.order_id, row.problem), decode_id(row.problem)
+        problem, action, command = item.problem, item.action, item.command
+    elif kind is Kind.OVERDUE_DELIVERY:
+        subject = row.key.removeprefix("delivery-")
     elif kind is Kind.STALLED and stall:
         problem, action, command = (
             f"Stock is not allocated: {stall.why}",
@@ -130,7 +146,12 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
         order_id=decode_id(row.order_id) or None,
         amount=None if row.amount is None else Money(amount=row.amount, currency=row.currency or ""),
         dead_letter_id=row.dead_letter_id,
+        subject=subject,
     )
+
+
+def _position(row: AttentionRow) -> tuple[datetime, str, str]:
+    return row.since.astimezone(UTC), row.order_id, row.key
 
 
 def _cursor(row: AttentionRow) -> str:
@@ -139,7 +160,7 @@ def _cursor(row: AttentionRow) -> str:
 
 def _parse_cursor(text: str) -> tuple[datetime, str, str]:
     try:
-        since, key, order_id = text.split(",", 2) if text.isprintable() else []
-        return datetime.fromisoformat(since), order_id, key
-    except ValueError:
+        since, *key, order_id = text.split(",") if text.isprintable() and text.count(",") > 1 else []
+        return datetime.fromisoformat(since).astimezone(UTC), order_id, ",".join(key)  # a delivery ID can have commas
+    except (ValueError, OverflowError):
         raise CommandRefused(f"{text!r} is not a page cursor; start from the first page", field="after") from None

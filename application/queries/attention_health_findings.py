@@ -43,6 +43,8 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.CUSTOM_STEP: HealthCheck("refused or late steps"),
     Kind.HOLD: HealthCheck("holds"),
     Kind.FAILED_EMAIL: HealthCheck("failed email"),
+    Kind.UNKNOWN_SKU: HealthCheck("unknown SKUs"),
+    Kind.OVERDUE_DELIVERY: HealthCheck("overdue deliveries"),
 }
 
 
@@ -80,5 +82,5 @@ def _describe_problems(kind: Kind, items: Sequence[AttentionItem], count: int) -
     omitted = count - MAX_PROBLEMS_LISTED
     if kind is Kind.UNPAID:  # scripts may parse this text, which has always listed only order IDs
         return ", ".join(str(item.order_id) for item in items) + (" and more" if omitted > 0 else "")
-    listed = "; ".join(f"{item.order_id}: {item.problem}" for item in items)
+    listed = "; ".join(f"{item.order_id}: {item.problem}" if item.order_id else item.problem for item in items)
     return f"{listed}; {omitted} more in orderwright attention list --kind {kind}" if omitted > 0 else listed

@@ -31,7 +31,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
-from orderwright.domain.process.order_problems import Item, order_items
+from orderwright.domain.process.order_problems import Item, order_items, possible_unknown_skus
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine
@@ -64,13 +64,17 @@ class OrderDetail:
     unpaid: Sequence[int]
     stall: Stall | None
     status: BlockingReason
+    is_unknown_sku: Callable[[str], bool]
     is_historical: bool = False
     steps: Sequence[OrderStep] = ()
 
     @property
     def attention(self) -> list[Item]:
         """The order's problems that need an operator's attention, except for its failed jobs."""
-        return [] if self.is_historical else order_items(self.view)
+        if self.is_historical:
+            return []
+        unknown = [item for sku, item in possible_unknown_skus(self.view).items() if self.is_unknown_sku(sku)]
+        return [*order_items(self.view), *unknown]
 
     @property
     def components(self) -> list[OrderLine]:
@@ -117,6 +121,7 @@ def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderDetailQuery:
     store: QueryStore
+    is_unknown_sku: Callable[[str], bool]
     diagnosis: JobDiagnosis
     keys: Callable[[], KeyStore]
     breakers: Callable[[], BreakerControl]
@@ -150,6 +155,7 @@ class OrderDetailQuery:
             status=self._status(summary, view, jobs, stall, is_unpaid=bool(owed))
             if as_of is None
             else _past(events[-1]),
+            is_unknown_sku=self.is_unknown_sku,
             is_historical=as_of is not None,
             steps=order_steps(view, keys if personal_data else None),
         )

@@ -50,7 +50,7 @@ class OrderListQuery:
             return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
         needed = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
-        needed += ["attention"] if criteria.stuck else []
+        needed += ["attention", "stock_levels"] if criteria.stuck else []
         while limit:
             page = self.models.query(next_page, models=needed, at_least=at_least)
             names = (

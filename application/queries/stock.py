@@ -34,6 +34,11 @@ class StockQuery:
             rows = self.models.query(read, models=["stock_levels"], at_least=at_least)
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
+    def is_unknown(self, sku: str) -> bool:
+        """Return whether orders have asked for a SKU that no warehouse has received, counted or expected."""
+        rows = self.levels(sku=sku)
+        return bool(rows) and not any(row.known for row in rows)
+
     def deliveries(
         self,
         *,

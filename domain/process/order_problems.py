@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from orderwright.domain.event_summary_formatting import format_time, format_units
 from orderwright.domain.fulfillment import Fulfillment
-from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import fraud_alerts, goods_checks, non_gateway_refunds
@@ -30,7 +30,7 @@ from orderwright.domain.values import Money, Units, add_units, by_line, common_u
 
 
 class Kind(StrEnum):
-    """The kinds of problem. The last four come from the job queue and circuit breakers, not from an order's events."""
+    """The kinds of problem. The last six come from the stock, job queue and breakers, not from an order's events."""
 
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
@@ -49,6 +49,8 @@ class Kind(StrEnum):
     CUSTOM_STEP = "custom_step"
     HOLD = "hold"
     FAILED_EMAIL = "failed_email"
+    UNKNOWN_SKU = "unknown_sku"
+    OVERDUE_DELIVERY = "overdue_delivery"
     DEAD_LETTER = "dead_letter"
     DISCARDED = "discarded"
     STALLED = "stalled"
@@ -72,6 +74,7 @@ _LABELS = {
     Kind.SHOP_CHANGE: "Changed in the shop",
     Kind.EDIT: "Edit not applied",
     Kind.HOLD: "On hold",
+    Kind.UNKNOWN_SKU: "Unknown SKU",
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",
 }
@@ -89,6 +92,7 @@ _DISMISSIBLE = {
     Kind.EDIT,
     Kind.HOLD,
     Kind.FAILED_EMAIL,
+    Kind.UNKNOWN_SKU,
 }
 
 
@@ -140,6 +144,25 @@ def order_items(view: OrderView) -> list[Item]:
         _failed_emails,
     )
     return [item for rule in rules for item in rule(view) if item.key not in view.process.dismissed]
+
+
+def unknown_sku_item(order_id: str, sku: str) -> Item:
+    """Describe an order's backorder of a SKU that no warehouse knows. Both IDs are encoded."""
+    return Item(
+        kind=Kind.UNKNOWN_SKU,
+        key=f"sku-{sku}",
+        tag="unknown SKU",
+        problem=f"The order waits for {decode_id(sku)}, which no warehouse has ever received, counted or expected",
+        action="If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU.",
+        command=f"orderwright orders edit {shell_quote_id(order_id)} --swap LINE:SKU",
+    )
+
+
+def possible_unknown_skus(view: OrderView) -> dict[str, Item]:
+    """Return, by backordered SKU, the item that the order has if the stock read model does not know that SKU."""
+    skus = [backorder.units.sku for backorder in view.order.backorders if backorder.units.quantity]
+    items = {sku: unknown_sku_item(view.order_id, sku) for sku in skus}
+    return {sku: item for sku, item in items.items() if item.key not in view.process.dismissed}
 
 
 def money_owed(view: OrderView) -> list[Item]:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.jobs import JobQuery
     from orderwright.application.queries.order_detail import OrderDetailQuery
     from orderwright.application.queries.order_list import OrderListQuery
+    from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
     from orderwright.application.queries.pipeline_overview import PipelineQuery
     from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.queries.promises import PromiseQuery
@@ -65,7 +66,13 @@ class Queries:
             breakers=self._breakers.control(),
             stall=self._stall,
             projections=self.projection_status,
+            overdue=self.overdue_deliveries,
         )
+
+    def overdue_deliveries(self) -> "OverdueDeliveries":
+        from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
+
+        return OverdueDeliveries(self.now(), self._settings.zone)
 
     @property
     @once
@@ -74,6 +81,7 @@ class Queries:
 
         return OrderDetailQuery(
             store=self._storage.store(),
+            is_unknown_sku=self.stock.is_unknown,
             diagnosis=self._storage.diagnosis(),
             keys=self._storage.display_key_store,
             breakers=self._breakers.control,

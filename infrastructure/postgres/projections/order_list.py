@@ -22,7 +22,7 @@ RECENT_SCAN_LIMIT = 10_000
 
 
 _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load("order_list").items()}
-_JOB_ITEMS = SQL(load("attention")["job_items"].decode())
+_LIVE_ITEMS = {name: SQL(load("attention")[name].decode()) for name in ("job_items", "unknown_skus")}
 _CONDITIONS: Mapping[str, SQL] = {
     "before": SQL("s.placed_position < %(before)s"),
     "placed_from": SQL("s.placed_at >= %(placed_from)s"),
@@ -55,14 +55,14 @@ def statements(criteria: OrderFilter, *, limit: int, before: int | None, stalled
     }
     for subqueries in _access_paths(filters, is_stuck=criteria.stuck):
         yield (
-            _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), job_items=_JOB_ITEMS),
+            _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), **_LIVE_ITEMS),
             arguments,
         )
 
 
 def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Sequence[Composed]]:
     if is_stuck:
-        yield _subquery("with_order_items", filters), _subquery("with_job_items", filters, job_items=_JOB_ITEMS)
+        yield _subquery("with_order_items", filters), _subquery("with_live_items", filters, **_LIVE_ITEMS)
     elif "customers" in filters:
         yield (_subquery("few", filters.keys() - {"customers"}, narrow=_CONDITIONS["customers"]),)
     elif "sku" in filters:

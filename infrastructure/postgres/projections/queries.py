@@ -21,6 +21,7 @@ from orderwright.application.projections.query_interface import (
     DeliveryRow,
     ListedOrder,
     OrderFilter,
+    OverdueRow,
     Rate,
     StockRow,
     Total,
@@ -85,6 +86,11 @@ class ReadModelQueries:
     def attention_counts(self, *, stalled: bool) -> dict[str, int]:
         """Return the number of needs-attention items by kind."""
         return dict(self._attention_rows("counts", stalled=stalled))
+
+    def overdue_deliveries(self, today: date, sent_before: datetime) -> list[OverdueRow]:
+        """Return the deliveries with a date before `today`, and the undated transfers that left before `sent_before`."""
+        rows = self._attention_rows("overdue_deliveries", today=today, sent_before=sent_before)
+        return [OverdueRow(*row) for row in rows]
 
     def get_order(self, order_id: str) -> OrderSummary | None:
         """Return the order's summary, or None if it has not been projected yet."""

@@ -1,4 +1,5 @@
--- The needs-attention list: stored order items, and live items from the job queue. The order list uses both too.
+-- The needs-attention list: stored order items, and live items from the job queue and the stock read model. The order
+-- list uses those of orders too.
 
 -- LIMIT forces one index lookup per order, even if the statement was planned while the table was empty.
 -- name: watched
@@ -17,13 +18,16 @@ DELETE FROM attention_items_v1 WHERE order_id = ANY (%(orders)b::text[])
 -- A discarded job blocks its open order, except for an email or a refund, which is listed as money owed.
 -- name: job_items
 SELECT 'dead_letter' AS kind, d.order_id, 'dead-letter-' || d.id AS key, d.died_at AS since,
-    'dead letter of ' || d.step AS tag, d.id AS dead_letter
-FROM dead_letters d WHERE d.state = 'open' AND d.kind = 'run'
+    'dead letter of ' || d.step || coalesce(' step ' || substring(r.dependency FROM '^step:(.*)'), '') AS tag,
+    d.id AS dead_letter
+FROM dead_letters d LEFT JOIN step_runs r USING (order_id, step, part, ordinal)
+WHERE d.state = 'open' AND d.kind = 'run'
 UNION ALL
 SELECT 'dead_letter', '', 'dead-letter-' || d.id, d.died_at, 'dead letter from ' || d.origin, d.id
 FROM dead_letters d WHERE d.state = 'open' AND d.kind = 'message'
 UNION ALL
-SELECT 'discarded', d.order_id, 'dead-letter-' || d.id, d.died_at, 'dead letter of ' || d.step, d.id
+SELECT 'discarded', d.order_id, 'dead-letter-' || d.id, d.died_at,
+    'dead letter of ' || d.step || coalesce(' step ' || substring(r.dependency FROM '^step:(.*)'), ''), d.id
 FROM dead_letters d JOIN step_runs r USING (order_id, step, part, ordinal)
 WHERE d.state = 'discarded' AND d.kind = 'run' AND r.state = 'dead' AND d.step NOT IN ('notify', 'refund')
   AND NOT (d.step = 'deliver' AND r.ordinal > 1)
@@ -33,12 +37,38 @@ SELECT 'stalled', r.order_id, 'plan-' || r.ordinal, r.due_at, 'not planned', NUL
 FROM step_runs r
 WHERE %(stalled)s AND r.state <> 'dead' AND r.step = 'allocate' AND r.due_at <= now() - interval '1 min'
 
+-- name: unknown_skus
+-- The backorders of SKUs that no warehouse knows. OFFSET 0 forces one lookup per backordered SKU, so the time does not
+-- depend on the number of SKUs. A dismissal is not a routine event, so only a watched order can have one.
+SELECT 'unknown_sku' AS kind, b.order_id, 'sku-' || b.sku AS key, b.sku
+FROM stock_backorders_v1 b
+WHERE b.sku IN (
+    SELECT w.sku FROM (SELECT DISTINCT sku FROM stock_backorders_v1) AS w
+    WHERE NOT EXISTS (SELECT FROM stock_levels_v1 l WHERE l.sku = w.sku AND l.known OFFSET 0) OFFSET 0)
+  AND NOT EXISTS (
+    SELECT FROM attention_orders_v1 a
+    WHERE a.order_id = b.order_id AND EXISTS (
+        SELECT FROM events e
+        WHERE e.stream = 'process-' || a.order_id AND e.type = 'AttentionDismissed'
+          AND e.data ->> 'item' = 'sku-' || b.sku OFFSET 0))
+
+-- name: overdue_deliveries
+SELECT d.delivery, array_agg(DISTINCT d.warehouse), count(DISTINCT d.sku), sum(d.outstanding)::bigint,
+    min(d.expected_on), min(d.announced_at), bool_or(d.origin <> '')
+FROM stock_deliveries_v1 d
+WHERE d.expected_on < %(today)s OR (d.expected_on IS NULL AND d.announced_at < %(sent_before)s)
+GROUP BY d.delivery
+
 -- name: page
 (SELECT i.kind, i.order_id, i.key, i.since, i.problem, i.action, i.command, i.amount, i.currency, NULL::bigint
 FROM attention_items_v1 i {one_page})
 UNION ALL
 (SELECT i.kind, i.order_id, i.key, i.since, i.tag, '', '', NULL, NULL, i.dead_letter
 FROM ({job_items}) AS i {one_page})
+UNION ALL
+(SELECT i.kind, i.order_id, i.key, i.since, i.sku, '', '', NULL, NULL, NULL
+FROM (SELECT u.*, s.placed_at AS since FROM ({unknown_skus}) AS u JOIN order_summary_v1 s USING (order_id)) AS i
+{one_page})
 ORDER BY since DESC, order_id DESC, key DESC LIMIT %(limit)s
 
 -- name: one_page
@@ -50,3 +80,5 @@ ORDER BY i.since DESC, i.order_id DESC, i.key COLLATE "C" DESC LIMIT %(limit)s
 SELECT i.kind, count(*) FROM attention_items_v1 i GROUP BY i.kind
 UNION ALL
 SELECT i.kind, count(*) FROM ({job_items}) AS i GROUP BY i.kind
+UNION ALL
+SELECT i.kind, count(*) FROM ({unknown_skus}) AS i GROUP BY i.kind

@@ -2,6 +2,7 @@
 -- newest first, so the cost of a page barely depends on the number of orders. {conditions} are the remaining filters.
 
 -- name: page
+WITH unknown_skus AS MATERIALIZED (SELECT u.order_id FROM ({unknown_skus}) AS u)
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
     s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines,
         s.units,
@@ -9,6 +10,8 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
     ARRAY(SELECT i.tag FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
         || ARRAY(SELECT i.tag FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
+        || CASE WHEN s.units_backordered > 0 AND s.order_id IN (SELECT order_id FROM unknown_skus)
+            THEN ARRAY['unknown SKU'] END
 FROM (
     SELECT f.placed_position FROM (
         {ways}
@@ -52,14 +55,15 @@ CROSS JOIN LATERAL (
     ORDER BY s.placed_position DESC LIMIT %(limit)s) AS one
 ORDER BY one.placed_position DESC LIMIT %(limit)s)
 
--- The two sources of the needs-attention list; see attention.sql.
+-- The sources of the needs-attention list; see attention.sql.
 -- name: with_order_items
 (SELECT DISTINCT i.placed_position FROM attention_items_v1 i
 WHERE i.placed_position < coalesce(%(before)s, 9223372036854775807)
   AND (SELECT true FROM order_summary_v1 s WHERE s.placed_position = i.placed_position AND {conditions})
 ORDER BY i.placed_position DESC LIMIT %(limit)s)
 
--- name: with_job_items
+-- name: with_live_items
 (SELECT s.placed_position FROM order_summary_v1 s
-WHERE s.order_id = ANY (ARRAY(SELECT i.order_id FROM ({job_items}) AS i)) AND {conditions}
+WHERE s.order_id = ANY (ARRAY(SELECT i.order_id FROM ({job_items}) AS i UNION ALL SELECT order_id FROM unknown_skus))
+  AND {conditions}
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
