@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status
+from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status, StockChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Units
@@ -72,10 +72,13 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
     warning: str = "",
     details: Sequence[str] = (),
     explain: Callable[[Effect], Iterable[tuple[str, str]]] | None = None,
+    is_final: bool = True,
+    repeat: CommandRefused | None = None,
 ) -> ViewResult:
     """Run a command after confirmation. `action` starts the summary, for example `Cancel {units}`.
 
-    `explain` returns the preview's `sections`.
+    `explain` returns the preview's `sections`. `repeat` is raised if a new form repeats a command that has its own
+    idempotency key, such as a delivery ID.
     """
     if "confirmed" not in context.request.form:
         return run_command(context, command, success, action)
@@ -83,6 +86,8 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
 
     def dry_run() -> Preview | Redirect:
         result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)
+        if repeat and result.status is Status.DUPLICATE and not context.request.form["confirmed"]:
+            raise repeat
         if not result.applied:
             return _report(context, result, success, action)
         effect, has_many_lines = result.effect, len(result.effect.units) > MAX_INLINE_LINES
@@ -91,7 +96,7 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
             effect=effect,
             details=[*(_unit_texts(effect.units) if has_many_lines and not explain else ()), *details],
             sections=list(explain(effect)) if explain else (),
-            warning=f"{warning}{_notice(result)} This cannot be undone.".strip(),
+            warning=f"{warning}{_notice(result)}{' This cannot be undone.' if is_final else ''}".strip(),
             apply=lambda: run_command(context, command, success, action, effect),
         )
 
@@ -114,12 +119,33 @@ def describe(effect: Effect, action: str) -> str:
     units = ", ".join(_unit_texts(effect.units))
     if len(effect.units) > MAX_INLINE_LINES:
         units = f"{sum(item.quantity for item in effect.units)} units in {len(effect.units)} lines"
-    consequences = re.sub(r"((?:add|write off) \d+) x ", rf"\1 {TIMES} ", str(replace(effect, units=())))
+    if delivery := _describe_delivery(effect):
+        effect = replace(effect, stock=(), incoming=())
+    consequences = ", ".join(filter(None, (delivery, str(replace(effect, units=())))))
+    consequences = re.sub(r"((?:add|write off|expect|transfer|take back) \d+) x ", rf"\1 {TIMES} ", consequences)
     if action:
         text = " and ".join(filter(None, (action.replace("{units}", units), consequences)))
     else:
         text = " for ".join(filter(None, (consequences, units)))
     return text[:1].upper() + text[1:]
+
+
+def _describe_delivery(effect: Effect) -> str:
+    """Describe the stock changes of one SKU of a delivery or transfer as one action."""
+    if len(effect.incoming) != 1:
+        return ""
+    [incoming] = effect.incoming
+    match effect.stock:
+        case [] if incoming.outstanding:
+            return str(incoming)
+        case []:
+            return f"stop expecting {incoming.sku} at {incoming.warehouse} in delivery {incoming.delivery}"
+        case [StockChange(destination="") as receipt]:
+            return f"{receipt}, leaving {incoming.outstanding or 'none'} outstanding"
+        case [sent] if incoming.outstanding:
+            return f"{sent}, to arrive on {incoming.expected_on}" if incoming.expected_on else str(sent)
+        case _:  # lost units return to the sending warehouse, which then writes them off
+            return f"{effect.stock[-1]} instead of receiving the units at {incoming.warehouse}"
 
 
 def _unit_texts(units: Sequence[Units]) -> list[str]:

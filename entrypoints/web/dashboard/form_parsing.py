@@ -45,6 +45,15 @@ def whole_number(request: Request, name: str, *, maximum: int) -> int:
     return int(text)
 
 
+def required_number(request: Request, name: str, *, minimum: int, maximum: int) -> int:
+    """Parse a whole number that must be filled in."""
+    if (number := whole_number(request, name, maximum=maximum)) < minimum:
+        raise CommandRefused(f"must be at least {minimum}", field=name)
+    if not request.form.get(name, "").strip():
+        raise CommandRefused("a number is required; enter 0 if there are no units", field=name)
+    return number
+
+
 def field_errors(error: CommandRefused) -> dict[str, str]:
     """Return the error messages by field. The key is empty for an error about the whole form."""
     if isinstance(error, Refusal):

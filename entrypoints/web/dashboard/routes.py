@@ -5,6 +5,7 @@ from werkzeug.routing import BaseConverter, Map, Rule
 from orderwright.entrypoints.web.dashboard import (
     custom_steps,
     dead_letters,
+    incoming_stock,
     needs_attention,
     order_edit,
     order_list,
@@ -39,6 +40,7 @@ ROUTES = (
     *dead_letters.ROUTES,
     *pipeline_overview.ROUTES,
     *stock.ROUTES,
+    *incoming_stock.ROUTES,
     *reports.ROUTES,
     *outgoing_webhooks.ROUTES,
     *settings_and_users.ROUTES,

@@ -1,0 +1,112 @@
+"""Dashboard views that list, announce, change and cancel incoming deliveries, and transfer stock."""
+
+from datetime import date
+
+from orderwright.application.commands.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
+from orderwright.application.projections.query_interface import DeliveryRow
+from orderwright.application.time_input import parse_date
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import validate_id
+from orderwright.entrypoints.web.dashboard import stock
+from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+
+_KEY = ("warehouse", "sku", "delivery")
+
+
+def index(context: RequestContext) -> Page:
+    """List the outstanding units by warehouse, SKU and delivery, with keyset pagination."""
+    queries = context.services.runtime.queries
+    filters = {name: validate_id(value, name) for name in _KEY if (value := context.query_param(name))}
+    cursor = {
+        f"after_{name}": validate_id(value, name) for name in _KEY if (value := context.query_param(f"after_{name}"))
+    }
+    after = None
+    if len(cursor) == len(_KEY):
+        after = cursor["after_warehouse"], parse_id(cursor["after_sku"]), cursor["after_delivery"]
+    rows = queries.stock.deliveries(
+        sku=parse_id(filters["sku"]) if "sku" in filters else None,
+        warehouse=filters.get("warehouse"),
+        delivery=filters.get("delivery"),
+        after=after,
+        limit=stock.PAGE_SIZE,
+    )
+    next_page = None
+    if len(rows) == stock.PAGE_SIZE:
+        next_page = filters | {f"after_{name}": getattr(rows[-1], name) for name in _KEY}
+    data = {"rows": rows, "filters": filters, "this_page": filters | cursor, "next_page": next_page}
+    return Page("incoming.html", {**data, "overdue": queries.overdue_deliveries()})
+
+
+def line_form(name: str, context: RequestContext) -> Page:
+    """Show the form that changes or cancels one SKU of a delivery."""
+    warehouse, sku, delivery = (context.request.form.get(key) or context.query_param(key) or "" for key in _KEY)
+    if (line := _line(context, warehouse, sku, delivery)) is None:
+        raise CommandRefused(f"no units of {sku} in delivery {delivery} are outstanding, so nothing was changed")
+    return Page(f"forms/{name}.html", {"line": line})
+
+
+def expect(context: RequestContext) -> ViewResult:
+    """Announce one SKU of a delivery, or change its total quantity or its date."""
+    command = ExpectStock(*stock.stock_item(context), delivery=_delivery(context), date=_date(context))
+    warning = stock.stock_warning(context, command)
+    if line := _line(context, command.warehouse, command.sku, command.delivery):
+        day = f" on {line.expected_on}" if line.expected_on else ""
+        warning = f"This replaces the {line.outstanding} unit(s) that are expected{day}."
+    done = Redirect("Delivery saved.", "incoming", {"delivery": command.delivery})
+    subject = f"Delivery {command.delivery}"
+    return confirm_command(context, command, done, subject=subject, warning=warning, is_final=False)
+
+
+def cancel(context: RequestContext) -> ViewResult:
+    """Record that the outstanding units of one SKU will not arrive."""
+    form = context.request.form
+    lost = {"yes": True, "no": False}.get(form.get("lost", ""))
+    command = CancelIncomingStock(
+        form.get("warehouse", ""), form.get("sku", ""), delivery=_delivery(context), lost=lost
+    )
+    done, subject = Redirect("Incoming stock cancelled.", "incoming"), f"Delivery {command.delivery}"
+    return confirm_command(context, command, done, subject=subject, is_final=lost is not None)
+
+
+def transfer(context: RequestContext) -> ViewResult:
+    """Send free units to another warehouse."""
+    destination = context.request.form.get("destination", "")
+    if destination not in stock.configured_warehouses(context):
+        raise CommandRefused("select the warehouse that will receive the units", field="destination")
+    item = stock.stock_item(context)
+    command = TransferStock(*item, destination=destination, delivery=_delivery(context), date=_date(context))
+    repeat = CommandRefused(
+        "these units were already sent under this ID; give a further transfer a new ID", field="delivery"
+    )
+    return stock.confirm_change(context, command, f"Transfer {command.delivery}", "Stock transferred.", repeat)
+
+
+def _line(context: RequestContext, warehouse: str, sku: str, delivery: str) -> DeliveryRow | None:
+    rows = context.services.runtime.queries.stock.deliveries(
+        warehouse=validate_id(warehouse, "warehouse"),
+        sku=parse_id(sku, "sku"),
+        delivery=validate_id(delivery, "delivery"),
+    )
+    return next(iter(rows), None)
+
+
+def _delivery(context: RequestContext) -> str:
+    return context.request.form.get("delivery", "").strip()
+
+
+def _date(context: RequestContext) -> date | None:
+    text = context.request.form.get("date", "").strip()
+    return parse_date(text, field="date") if text else None
+
+
+ROUTES = (
+    Route("/stock/incoming", "incoming", Role.LOOK, index),
+    *action_routes("/stock/expect", "expect", expect, stock.change_form, Role.WAREHOUSE),
+    *action_routes("/stock/change-incoming", "change_incoming", expect, line_form, Role.WAREHOUSE),
+    *action_routes("/stock/cancel-incoming", "cancel_incoming", cancel, line_form, Role.WAREHOUSE),
+    *action_routes("/stock/transfer", "transfer", transfer, stock.change_form, Role.WAREHOUSE),
+)
