@@ -48,15 +48,17 @@ class AuditRecord(NamedTuple):
 
 
 class AuditTables(Protocol):
-    """Streams of all stored entries, newest first. Each row starts with the time and the actor."""
+    """The entries of a period that includes both ends, newest first. Each row starts with the time and the actor."""
 
-    def commands(self) -> Iterator[tuple[datetime, str, str, str]]:
+    def commands(self, since: datetime | None, until: datetime | None) -> Iterator[tuple[datetime, str, str, str]]:
         """Also yield the stream and the event type."""
 
-    def breaker_transitions(self) -> Iterator[tuple[datetime, str, str, str, str, str]]:
+    def breaker_transitions(
+        self, since: datetime | None, until: datetime | None
+    ) -> Iterator[tuple[datetime, str, str, str, str, str]]:
         """Also yield the service, the states before and after, and the reason. Automatic ones have no actor."""
 
-    def accesses(self) -> Iterator[tuple[datetime, str, str]]:
+    def accesses(self, since: datetime | None, until: datetime | None) -> Iterator[tuple[datetime, str, str]]:
         """Also yield the personal data that was read, or the change to a user, API token, webhook endpoint or bundle."""
 
 
@@ -93,18 +95,19 @@ class AuditLogQuery:
         """
         self.await_projector()
         commands = (
-            AuditRecord(at, who, "command", kind, *_subject(stream)) for at, who, stream, kind in self.tables.commands()
+            AuditRecord(at, who, "command", kind, *_subject(stream))
+            for at, who, stream, kind in self.tables.commands(since, until)
         )
         breakers = (
             AuditRecord(at, who, "breaker", f"{before} to {after}", "service", service, why)
-            for at, who, service, before, after, why in self.tables.breaker_transitions()
+            for at, who, service, before, after, why in self.tables.breaker_transitions(since, until)
             if who
         )
         settings = (
             AuditRecord(new.at, new.who, "settings", format_differences(changed), "version", str(new.version), new.why)
             for new, changed in self.settings.history(sys.maxsize)
         )
-        accesses = (AuditRecord(at, who, "access", what) for at, who, what in self.tables.accesses())
+        accesses = (AuditRecord(at, who, "access", what) for at, who, what in self.tables.accesses(since, until))
         return (
             record._replace(at=record.at.astimezone(UTC))
             for record in heapq.merge(commands, breakers, settings, accesses, key=lambda row: row.at, reverse=True)

@@ -17,22 +17,24 @@ class PostgresAuditTables:
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    def commands(self) -> Iterator[tuple[datetime, str, str, str]]:
-        return self._rows("commands")
+    def commands(self, since: datetime | None, until: datetime | None) -> Iterator[tuple[datetime, str, str, str]]:
+        return self._rows("commands", since, until)
 
-    def breaker_transitions(self) -> Iterator[tuple[datetime, str, str, str, str, str]]:
-        return self._rows("breaker_transitions")
+    def breaker_transitions(
+        self, since: datetime | None, until: datetime | None
+    ) -> Iterator[tuple[datetime, str, str, str, str, str]]:
+        return self._rows("breaker_transitions", since, until)
 
-    def accesses(self) -> Iterator[tuple[datetime, str, str]]:
-        return self._rows("accesses")
+    def accesses(self, since: datetime | None, until: datetime | None) -> Iterator[tuple[datetime, str, str]]:
+        return self._rows("accesses", since, until)
 
-    def _rows(self, name: str) -> Iterator[Any]:
+    def _rows(self, name: str, since: datetime | None, until: datetime | None) -> Iterator[Any]:
         """Yield the rows without their first column, which is the primary key."""
-        before = 2**63 - 1
+        page = {"since": since or "-infinity", "until": until or "infinity", "before": 2**63 - 1, "limit": PAGE_SIZE}
         while True:
             with self._database.connection() as connection:
-                rows = connection.execute(_SQL[name], {"before": before, "limit": PAGE_SIZE}).fetchall()
+                rows = connection.execute(_SQL[name], page, prepare=False).fetchall()
             yield from (row[1:] for row in rows)
             if len(rows) < PAGE_SIZE:
                 return
-            before = rows[-1][0]
+            page["before"], page["until"] = rows[-1][:2]

@@ -13,6 +13,7 @@ from psycopg.sql import SQL, Composable, Composed, Literal
 
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load
 
 COMMON_PREFIX_THRESHOLD = 20_000
@@ -25,6 +26,7 @@ _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load
 _LIVE_ITEMS = {name: SQL(load("attention")[name].decode()) for name in ("job_items", "unknown_skus")}
 _CONDITIONS: Mapping[str, SQL] = {
     "before": SQL("s.placed_position < %(before)s"),
+    "oldest": SQL("s.placed_position >= %(oldest)s"),
     "placed_from": SQL("s.placed_at >= %(placed_from)s"),
     "placed_before": SQL("s.placed_at < %(placed_before)s"),
     "stage": SQL("s.stage = %(stage)s"),
@@ -42,9 +44,14 @@ _STATUSES: Mapping[str, Sequence[str]] = {"payment": PAYMENTS, "fulfillment": FU
 Statement = tuple[Composed, Mapping[str, Any]]
 
 
-def statements(criteria: OrderFilter, *, limit: int, before: int | None, stalled: bool) -> Iterator[Statement]:
+def statements(
+    connection: Connection, criteria: OrderFilter, *, limit: int, before: int | None, stalled: bool
+) -> Iterator[Statement]:
     """Yield (statement, arguments) pairs. A second pair is the fallback if the first does not fill a page."""
-    parameters = {**asdict(criteria), "before": before}
+    parameters = {**asdict(criteria), "before": before, "oldest": None}
+    if criteria.placed_from or criteria.placed_before:
+        [(oldest, newest)] = connection.execute(_FRAGMENTS["period_positions"], parameters, prepare=False)
+        parameters |= {"oldest": oldest, "before": newest + 1 if before is None else min(before, newest + 1)}
     filters = {name: parameters[name] for name in _CONDITIONS if parameters[name] is not None}
     arguments = {
         **parameters,
@@ -68,8 +75,9 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
     elif "sku" in filters:
         yield (_subquery("by_sku", filters.keys() - {"sku"}),)
     elif "prefix" in filters:
-        yield (_subquery("latest", filters, narrow=_CONDITIONS["prefix"]),)
-        yield (_subquery("few", filters.keys() - {"prefix"}, narrow=_CONDITIONS["prefix"]),)
+        narrow = _all_of({"prefix", "oldest", "before"} if "oldest" in filters else {"prefix"})
+        yield (_subquery("latest", filters, narrow=narrow),)
+        yield (_subquery("few", filters.keys() - {"prefix"}, narrow=narrow),)
     elif filters.keys() & _STATUSES and "hold" not in filters:
         yield (_by_status(filters),)
     else:
@@ -86,5 +94,8 @@ def _by_status(filters: Mapping[str, Any]) -> Composed:
 
 
 def _subquery(name: str, conditions: Iterable[str], **parts: Composable) -> Composed:
-    clauses = [_CONDITIONS[key] for key in _CONDITIONS if key in conditions]
-    return _FRAGMENTS[name].format(conditions=SQL(" AND ").join(clauses or [SQL("true")]), **parts)
+    return _FRAGMENTS[name].format(conditions=_all_of(conditions), **parts)
+
+
+def _all_of(conditions: Iterable[str]) -> Composed:
+    return SQL(" AND ").join([_CONDITIONS[key] for key in _CONDITIONS if key in conditions] or [SQL("true")])

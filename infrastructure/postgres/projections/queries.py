@@ -68,7 +68,7 @@ class ReadModelQueries:
         """Return orders with their blocking reasons. If planning is `stalled`, unplanned orders count as stuck."""
         rows: Sequence[Any] = ()
         with self._connection() as connection:
-            for statement, arguments in statements(criteria, limit=limit, before=before, stalled=stalled):
+            for statement, arguments in statements(connection, criteria, limit=limit, before=before, stalled=stalled):
                 # Not prepared: the planner needs the parameter values to use its statistics.
                 rows = connection.execute(statement, arguments, binary=True, prepare=False).fetchall()
                 if len(rows) == limit:

@@ -21,6 +21,22 @@ FROM (
 JOIN order_summary_v1 s USING (placed_position)
 ORDER BY s.placed_position DESC
 
+-- The lowest and highest position of the orders placed on the UTC days of a period, with two index lookups per day.
+-- `placed_at` comes from the submitter's process, so it does not always increase with the position.
+-- name: period_positions
+WITH RECURSIVE days (day, first) AS (
+    SELECT coalesce((%(placed_from)s::timestamptz AT TIME ZONE 'UTC')::date - 1, '-infinity'), NULL::bigint
+    UNION ALL
+    SELECT n.day, n.placed_position FROM days d CROSS JOIN LATERAL (
+        SELECT (s.placed_at AT TIME ZONE 'UTC')::date AS day, s.placed_position FROM order_summary_v1 s
+        WHERE (s.placed_at AT TIME ZONE 'UTC')::date > d.day ORDER BY 1, 2 LIMIT 1) AS n
+    WHERE n.day::timestamp AT TIME ZONE 'UTC' < coalesce(%(placed_before)s::timestamptz, 'infinity'))
+SELECT coalesce(min(d.first), 0), coalesce(max(l.placed_position), 0)
+FROM days d CROSS JOIN LATERAL (
+    SELECT (s.placed_at AT TIME ZONE 'UTC')::date AS day, s.placed_position FROM order_summary_v1 s
+    WHERE (s.placed_at AT TIME ZONE 'UTC')::date <= d.day ORDER BY 1 DESC, 2 DESC LIMIT 1) AS l
+WHERE d.first IS NOT NULL
+
 -- name: newest
 (SELECT s.placed_position FROM order_summary_v1 s WHERE {conditions} ORDER BY s.placed_position DESC LIMIT %(limit)s)
 
@@ -32,7 +48,7 @@ ORDER BY s.placed_position DESC LIMIT %(limit)s)
 (SELECT s.placed_position
 FROM (
     SELECT * FROM order_summary_v1 s
-    WHERE s.placed_position < coalesce(%(before)s, 9223372036854775807)
+    WHERE s.placed_position < coalesce(%(before)s, 9223372036854775807) AND s.placed_position >= coalesce(%(oldest)s, 0)
     ORDER BY s.placed_position DESC LIMIT %(looked_through)s) AS s
 WHERE {conditions} AND (SELECT count(*)
 FROM (SELECT FROM order_summary_v1 s WHERE {narrow} LIMIT %(many)s) AS m) = %(many)s
@@ -40,7 +56,8 @@ ORDER BY s.placed_position DESC LIMIT %(limit)s)
 
 -- name: by_sku
 (SELECT a.placed_position FROM order_articles_v1 a JOIN order_summary_v1 s USING (placed_position)
-WHERE a.sku = %(sku)s AND a.placed_position < coalesce(%(before)s, 9223372036854775807) AND {conditions}
+WHERE a.sku = %(sku)s AND a.placed_position < coalesce(%(before)s, 9223372036854775807)
+  AND a.placed_position >= coalesce(%(oldest)s, 0) AND {conditions}
 ORDER BY a.placed_position DESC LIMIT %(limit)s)
 
 -- Reads the newest orders for each combination of statuses. Most combinations are empty.
