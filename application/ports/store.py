@@ -8,7 +8,7 @@ worker has taken over one of the jobs.
 fail. The remaining requests are not affected.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Literal, Protocol
 
@@ -215,6 +215,14 @@ class StockStore(Protocol):
 
     def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
         """Given (stream, command ID) pairs, return each command's last event in that stream. Unused IDs are omitted."""
+        ...
+
+    def versions(self) -> Mapping[str, int]:
+        """Return the versions of all stock streams, as of one instant."""
+        ...
+
+    def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
+        """Return those of the streams that had a movement or an incoming transfer at or before this time."""
         ...
 
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from orderwright.application.feed.reader import read_pages, type_names
 from orderwright.application.ports.event_feed import EventFeed, EventFilter
-from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.application.ports.store import EventReader, RecordedEvent, StockStore
 from orderwright.application.time_input import parse_time
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
@@ -17,7 +17,10 @@ AsOf = int | datetime
 
 
 class HistoryStore(EventReader, Protocol):
-    """An event reader that can also filter by type and time."""
+    """An event reader that can also filter by type and time, and read stock snapshots."""
+
+    @property
+    def stock(self) -> StockStore: ...
 
     def open_feed(self) -> EventFeed: ...
 
@@ -46,12 +49,12 @@ def includes(as_of: AsOf, recorded: RecordedEvent) -> bool:
 
 
 def read_history(
-    store: HistoryStore, types: Iterable[type[Event]], *, until: AsOf, since: datetime | None = None
+    store: HistoryStore, types: Iterable[type[Event]], *, until: AsOf | None = None, since: datetime | None = None
 ) -> Iterator[Sequence[RecordedEvent]]:
     """Yield the committed events of these types in global order, in non-empty pages. Raises `StoreUnavailable`."""
     matching = EventFilter(types=type_names(types), since=since, until=None if isinstance(until, int) else until)
     for page in read_pages(store.open_feed(), matching):
-        if events := [recorded for recorded in page.events if includes(until, recorded)]:
+        if events := [recorded for recorded in page.events if until is None or includes(until, recorded)]:
             yield events
         if isinstance(until, int) and page.position >= until:
             return

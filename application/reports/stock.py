@@ -1,14 +1,24 @@
 """The stock report: opening stock, movements and closing stock per warehouse and SKU."""
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator
 from itertools import chain
 from typing import NamedTuple
 
+from orderwright.application.engine.stock_cache import EVENTS_PER_READ, STREAMS_PER_READ
+from orderwright.application.ports.store import StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock import StockAdjusted, StockReceived, StockShipped, StockTransferred, movements
+from orderwright.domain.stock import (
+    Ledger,
+    Stock,
+    StockAdjusted,
+    StockReceived,
+    StockShipped,
+    StockTransferred,
+    movements,
+)
 from orderwright.domain.streams import stock_stream, warehouse_and_sku
 
 _MOVEMENTS = (StockReceived, StockShipped, StockAdjusted, StockTransferred)
@@ -32,19 +42,47 @@ class StockMovementRow(NamedTuple):
 
 
 def stock_rows(store: HistoryStore, period: Period) -> Iterator[StockMovementRow]:
-    """Yield the rows sorted by warehouse and SKU. Memory grows with the number of SKUs, not events."""
-    totals: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for recorded in chain.from_iterable(read_history(store, _MOVEMENTS, until=period.end)):
-        row, event, is_earlier = totals[recorded.stream], recorded.event, period.day_of(recorded) < period.first
+    """Yield the rows sorted by warehouse and SKU. Memory grows with the number of SKUs, not events.
+
+    The report subtracts the later movements from the current levels, so it does not replay earlier days.
+    """
+    ledgers, end = _current_ledgers(store.stock), period.end
+    totals = {stream: _levels(ledger.stock()) for stream, ledger in ledgers.items()}
+    for recorded in chain.from_iterable(read_history(store, _MOVEMENTS, since=period.start)):
+        if recorded.stream not in ledgers or recorded.version > ledgers[recorded.stream].version:
+            continue  # newer than the levels
+        row, event, is_later = totals[recorded.stream], recorded.event, recorded.recorded_at > end
         for kind, change in movements(event).items():
-            row["closing"] += change
-            row["opening" if is_earlier else kind] += -change if kind == "shipped" and not is_earlier else change
-        if isinstance(event, StockTransferred):
-            totals[stock_stream(event.destination, warehouse_and_sku(recorded.stream)[1])]["in_transit"] += (
-                event.quantity
-            )
-        elif isinstance(event, StockReceived):
-            row["in_transit"] -= event.transferred
-    for stream in sorted(totals):
+            row["opening"] -= change
+            row["closing" if is_later else kind] += -change if is_later or kind == "shipped" else change
+        if is_later and isinstance(event, StockTransferred):
+            destination = stock_stream(event.destination, warehouse_and_sku(recorded.stream)[1])
+            totals[destination]["in_transit"] -= event.quantity
+        elif is_later and isinstance(event, StockReceived):
+            row["in_transit"] += event.transferred
+    zeros = {stream for stream, row in totals.items() if not any(row.values())}
+    for stream in sorted(totals.keys() - zeros.difference(store.stock.moved_by(zeros, end))):
         warehouse, sku = warehouse_and_sku(stream)
         yield StockMovementRow(warehouse, decode_id(sku), **totals[stream])
+
+
+def _current_ledgers(store: StockStore) -> dict[str, Ledger]:
+    """Return all stock as of one instant, so that both warehouses of a transfer agree."""
+    snapshots = store.snapshots(list(store.versions()))
+    versions = store.versions()  # read after the snapshots, so that no snapshot is newer
+    ledgers = {stream: Ledger(*snapshots.get(stream, (None, 0))) for stream in versions}
+    streams = list(versions)
+    for first in range(0, len(streams), STREAMS_PER_READ):
+        behind = streams[first : first + STREAMS_PER_READ]
+        while behind:
+            found = store.events({stream: ledgers[stream].version for stream in behind}, EVENTS_PER_READ)
+            for stream, events in found.items():
+                for event in events[: versions[stream] - ledgers[stream].version]:
+                    ledgers[stream].apply(event)
+            behind = [stream for stream in found if ledgers[stream].version < versions[stream]]
+    return ledgers
+
+
+def _levels(stock: Stock) -> Counter[str]:
+    in_transit = sum(item.outstanding for item in stock.incoming.values() if item.origin)
+    return Counter(opening=stock.on_hand, closing=stock.on_hand, in_transit=in_transit)

@@ -55,6 +55,12 @@ class PostgresStock:
     def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
         return {command: codec.decode(*event) for command, *event in self._look_up("booked", commands)}
 
+    def versions(self) -> Mapping[str, int]:
+        return dict(self._look_up("versions", ()))
+
+    def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
+        return [stream for (stream,) in self._look_up("moved_by", [(stream, time) for stream in streams])]
+
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         return dict(self._look_up("versions_before", times.items()))
 

@@ -1,11 +1,11 @@
 """In-memory fake of the stock snapshot store."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.domain.stock import Stock, StockEvent, StockExpected, StockReceived
+from orderwright.domain.stock import Stock, StockEvent, StockExpected, StockReceived, movements
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.infrastructure.serialization import stock_snapshot
 
@@ -48,6 +48,13 @@ class MemoryStock:
         used = {(stream, command_id) for stream, command_id in commands if self._is_done(command_id)}
         rows = self._read({stream: 0 for stream, _ in used})
         return {row.meta.command_id: row.event for row in rows if (row.stream, row.meta.command_id) in used}
+
+    def versions(self) -> Mapping[str, int]:
+        return {row.stream: row.version for row in self._all_events()}
+
+    def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
+        rows = [row for row in self._read(dict.fromkeys(streams, 0)) if row.recorded_at <= time]
+        return list({row.stream for row in rows if movements(row.event) or getattr(row.event, "origin", "")})
 
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         versions = dict.fromkeys(times, 0)

@@ -35,6 +35,25 @@ CROSS JOIN LATERAL (
     WHERE own.stream = s.stream AND own.meta ->> 'command_id' = used.id
     ORDER BY own.version DESC LIMIT 1) AS e
 
+-- name: versions
+WITH RECURSIVE found(stream, version) AS ( -- one index lookup per stream; '.' follows '-'
+    SELECT 'stock.'::text COLLATE "C", 0
+    UNION ALL
+    SELECT n.stream, n.version FROM found f CROSS JOIN LATERAL (
+        SELECT e.stream, e.version FROM events e WHERE e.stream < f.stream
+        ORDER BY e.stream DESC, e.version DESC LIMIT 1) AS n
+    WHERE n.stream > 'stock-')
+SELECT stream, version FROM found WHERE version > 0
+
+-- name: moved_by
+SELECT s.stream
+FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)
+CROSS JOIN LATERAL (
+    SELECT FROM events e
+    WHERE e.stream = s.stream AND e.recorded_at <= s.at
+      AND (e.type IN ('StockReceived', 'StockShipped', 'StockAdjusted', 'StockTransferred') OR e.data ->> 'origin' <> '')
+    ORDER BY e.version LIMIT 1) AS moved
+
 -- name: versions_before
 SELECT s.stream, coalesce((
     SELECT e.version FROM events e WHERE e.stream = s.stream AND e.recorded_at < s.at ORDER BY e.version DESC LIMIT 1), 0)
