@@ -113,8 +113,8 @@ def test_order_events_arrive_signed_and_in_order(shop, webhooks):
     shop.worker()
     drive(shop, lambda: shop.closed(order_id) and shop.view("earlier").order.waits(), wake_ready_jobs=True)
     webhooks.send()
-    view, events = shop.view(order_id), receiver.events()
-    data = {event["type"]: event["data"] for event in events if event["data"]["order_id"] != "earlier"}
+    view, events = shop.view(order_id), [item for item in receiver.events() if item["data"]["order_id"] != "earlier"]
+    data = {event["type"]: event["data"] for event in events}
     assert sorted(data) == ["order.accepted", "order.closed", "parcel.delivered", "parcel.shipped", "payment.captured"]
     assert events == sorted(events, key=lambda event: event["sequence"])
     assert receiver.types("earlier") == ["order.backordered"]  # it was accepted before the endpoint was added

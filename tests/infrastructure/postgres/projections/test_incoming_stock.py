@@ -2,12 +2,13 @@
 
 from contextlib import closing
 from datetime import date
+from importlib.resources import files
 
+import psycopg
 import pytest
 
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import ShippingPolicy
-from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import verify
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
@@ -78,9 +79,10 @@ def test_the_migrations_derive_the_new_columns_and_the_queues_from_existing_even
     store_events(database, [(cups, joined(order_id="not-projected", quantity=1))])
     execute(database, "DROP TABLE stock_deliveries_v1, stock_queue_v1, stock_queue_blocks_v1")
     execute(database, "ALTER TABLE stock_levels_v1 DROP transferred, DROP known")
-    execute(database, "DELETE FROM orderwright_migrations WHERE version IN (63, 65)")
 
-    migrate.up(database)
+    with psycopg.connect(database) as connection:
+        for name in ("0063_incoming_stock.sql", "0065_backorder_queues.sql"):
+            connection.execute(files("orderwright.migrations").joinpath(name).read_bytes())
     assert verify(database, ["stock_levels"]) == []
     with closing(Database(database, size=1)) as pool:
         supply = ReadModelQueries(pool).supplies(["cup"], ["o1", "held", "q200", "again", "gone"])["cup"]["north"]
