@@ -167,10 +167,11 @@ class CountHistory:
 
 
 def _explain(comparison: Comparison, packed: int, stock: stocks.Stock) -> str:
-    parts = [f"{packed} in packed parcels"] if packed else []
-    parts += [f"{units:+} {kind} since the count" for kind, units in comparison.since.items() if units]
+    parts = [f"{packed} more in packed parcels"] if packed else []
+    if since := [f"{units:+} {kind}" for kind, units in comparison.since.items() if units]:
+        parts.append(f"since the count: {', '.join(since)}")
     change = f"changes from {stock.on_hand} to" if comparison.difference else "stays at"
-    return f"the stock on hand {change} {comparison.on_hand()}" + (f" (with {', '.join(parts)})" if parts else "")
+    return f"the stock on hand {change} {comparison.on_hand()}" + (f" ({'; '.join(parts)})" if parts else "")
 
 
 def _warnings(comparison: Comparison, stock: stocks.Stock, *, is_new: bool) -> list[str]:

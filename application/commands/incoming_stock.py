@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
+from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.stock_command import (
     BATCH_SIZE,
     StockCommand,
@@ -15,7 +16,6 @@ from orderwright.application.commands.stock_command import (
 )
 from orderwright.application.commands.validation import not_negative, positive
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
@@ -208,9 +208,9 @@ class CancelIncomingStock(StockCommand):
         return f"was cancelled as {'' if earlier.lost else 'not '}lost under this key; correct the stock instead"
 
 
-def outstanding_deliveries(store: TransactionalStore, delivery: str, warehouse: str | None) -> list[ExpectStock]:
+def outstanding_deliveries(handler: CommandHandler, delivery: str, warehouse: str | None) -> list[ExpectStock]:
     """Return the current announcement of each SKU that has outstanding units. Raises `NotFound` if none has."""
-    found, delivery = [], id_encoding.validate_id(delivery, "delivery")
+    found, store, delivery = [], handler.store, id_encoding.validate_id(delivery, "delivery")
     for streams in batches(store.stock.streams_expecting(delivery), BATCH_SIZE):
         cache = StockCache(store.stock, store.now, save_snapshots=False)
         cache.read(streams)

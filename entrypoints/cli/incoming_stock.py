@@ -76,7 +76,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
         raise Usage("specify the delivery's ID with --delivery")
     elif default and sku is None:
         with cli.runtime() as runtime:
-            lines = outstanding_deliveries(runtime.handler(dry_run=True).store, delivery, warehouse)
+            lines = outstanding_deliveries(runtime.handler(dry_run=True), delivery, warehouse)
             moved = [replace(line, date=default) for line in lines]
             return _execute(cli, runtime, moved, key=key, dry_run=dry_run)
     else:
@@ -160,7 +160,7 @@ def cancel_incoming(  # noqa: PLR0913 - one parameter per option
         if warehouse and sku:
             items = [(warehouse, sku)]
         else:
-            lines = outstanding_deliveries(runtime.handler(dry_run=True).store, delivery, warehouse)
+            lines = outstanding_deliveries(runtime.handler(dry_run=True), delivery, warehouse)
             items = [(line.warehouse, line.sku) for line in lines]
         commands = [CancelIncomingStock(*item, delivery=delivery, lost=lost) for item in items]
         try:

@@ -46,6 +46,7 @@ from orderwright.application.shipping.commands import (
     SetParcelDetails,
     ShipParcel,
 )
+from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.payment import RefundReason
@@ -89,6 +90,7 @@ __all__ = [
     "Money",
     "NewLine",
     "OrderChanged",
+    "PackParcel",
     "ParcelProblem",
     "ReceiveDelivery",
     "ReceiveReturn",
@@ -117,5 +119,6 @@ __all__ = [
     "Swap",
     "TransferStock",
     "Units",
+    "UnpackParcel",
     "WithdrawRefund",
 ]

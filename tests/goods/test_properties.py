@@ -4,11 +4,16 @@ from contextlib import closing
 
 import pytest
 
+from orderwright.application.commands.count_stock import CountHistory
+from orderwright.application.commands.stock_command import StockPlan
+from orderwright.commands import CancelIncomingStock
+from orderwright.domain import stock_count
 from orderwright.domain.order import Order
 from orderwright.domain.process import mark_shipped, scheduling, warehouse_selection
 from orderwright.domain.process.steps import allocation, departures, edits, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.editing_warehouse import EditingWarehouse
+from tests.goods.supplied_warehouse import CountingWarehouse, SuppliedWarehouse
 from tests.goods.warehouse import PhysicalWarehouse
 
 STEPS = 40
@@ -88,3 +93,24 @@ def test_the_model_finds_a_partial_bundle(monkeypatch, owner, name, bug):
     monkeypatch.setattr(owner, name, bug)
     monkeypatch.setattr(mark_shipped, "require_whole", lambda *_: None)  # it would refuse the report of such a parcel
     assert any(text.startswith("partial") for seed in range(200) for text in violations(seed, bundles=True)[0])
+
+
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 25))])
+@pytest.mark.parametrize("kind", [SuppliedWarehouse, CountingWarehouse])
+def test_the_units_on_hand_in_transit_and_shipped_add_up(seed, kind):
+    found, log = violations(seed, kind)
+    assert not found, "\n".join([*found, *log])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "bug", "expected"),
+    [
+        (CountHistory, "_packed_units", lambda *_: 0, "stock"),
+        (stock_count, "movements", lambda _event: {}, "stock"),
+        (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
+    ],
+)
+def test_the_model_finds_a_seeded_bug_in_counts_and_transfers(monkeypatch, owner, name, bug, expected):
+    monkeypatch.setattr(owner, name, bug)
+    assert any(text.startswith(expected) for seed in range(200) for text in violations(seed, CountingWarehouse)[0])

@@ -22,6 +22,7 @@ GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "edit", "collect", "parcel"},
     "attention": {"list", "dismiss", "settle"},
     "parcels": {
+        "unpack",
         *("list", "shipped", "short", "ready", "collected", "labels", "forms", "slips", "set-details"),
         *("reship", "refund", "close"),
     },
@@ -35,7 +36,7 @@ GROUPS = {
         *("label", "buy-label"),
     },
     "customers": {"erase", "export", "encrypt", "master-key", "prune", "rewrap"},
-    "stock": {"receive", "adjust", "show"},
+    "stock": {"receive", "adjust", "show", "count", "expect", "transfer", "cancel-incoming", "incoming"},
     "bundles": {"set", "list", "remove"},
     "migrate": {"up", "status", "check", "wait", "sql", "grants", "revoke"},
     "jobs": {"list", "rebuild", "audit"},
