@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from statistics import median
 
 import psycopg
 
@@ -83,7 +82,7 @@ def _report_get_order(runtime: Runtime, dsn: str, orders: int) -> None:
     for name, order_id in (("first", queue[0]), ("last", queue[-1])):
         assert get_order(contexts[0], order_id=order_id).expected_on == day
         samples = [[_seconds(context, order_id) for context in contexts] for _ in range(1_000)]
-        dated, undated = (median(column) for column in zip(*samples, strict=True))
+        dated, undated = (min(column) for column in zip(*samples, strict=True))  # least affected by other load
         sys.stdout.write(f"get_order, {name} of {orders}: {dated * 1e3:.2f} ms, {dated / undated:.2f}x without dates\n")
 
 

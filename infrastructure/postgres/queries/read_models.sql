@@ -93,7 +93,8 @@ CROSS JOIN jsonb_array_elements(e.data -> 'lines') AS line
 WHERE e.data ->> 'policy' = 'ship-complete'
 GROUP BY 1, 2
 
--- One statement, so that the levels, queues and deliveries are from the same moment.
+-- One statement, so that the levels, queues and deliveries are from the same moment. The arrays are in subqueries, so
+-- that PostgreSQL reuses the plan; planning takes longer than execution.
 -- name: supplies
 SELECT l.sku, l.warehouse, l.on_hand - l.allocated,
     (SELECT coalesce(sum(b.claimed), 0)::bigint FROM stock_queue_blocks_v1 b
@@ -107,9 +108,9 @@ SELECT l.sku, l.warehouse, l.on_hand - l.allocated,
            WHERE a.block = q.block AND a.sku = q.sku AND a.warehouse = q.warehouse AND a.place < q.place),
         greatest(q.backordered, q.ordered_complete), q.backordered))
      FROM stock_queue_v1 q
-     WHERE q.order_id = ANY (%(orders)b::text[]) AND q.sku = l.sku AND q.warehouse = l.warehouse)
+     WHERE q.order_id = ANY ((SELECT %(orders)b::text[])::text[]) AND q.sku = l.sku AND q.warehouse = l.warehouse)
 FROM stock_levels_v1 l
-WHERE l.sku = ANY (%(skus)b::text[])
+WHERE l.sku = ANY ((SELECT %(skus)b::text[])::text[])
 
 -- name: rates
 SELECT r.minute, r.accepted, r.closed, r.died
