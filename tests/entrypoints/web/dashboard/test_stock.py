@@ -6,6 +6,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.shipping.packing import PackParcel
+from orderwright.domain.process import Policy
+from orderwright.domain.process.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.entrypoints.web.dashboard.browser import Browser, ParsedPage
@@ -15,6 +18,7 @@ from tests.support.shop import drive
 
 ZONE = "Asia/Tokyo"
 LATER, EARLIER = (str(datetime.now(UTC).date() + timedelta(days=days)) for days in (7, -7))
+ALLOCATION = {Step.RISK, Step.AUTHORIZE, Step.ALLOCATE}
 CUPS = {"warehouse": "north", "sku": "cup"}
 
 
@@ -56,15 +60,38 @@ def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff):
 def test_a_large_loss_needs_the_checkbox_and_names_the_orders_that_lose_units(shop, staff):
     shop.receive("pot")
     shop.place("o1")
-    drive(
-        shop, lambda: shop.stock().allocated, shop.worker(steps={"risk", "authorize", "allocate"}), wake_ready_jobs=True
-    )
+    drive(shop, lambda: shop.stock().allocated, shop.worker(steps=ALLOCATION), wake_ready_jobs=True)
     refused = count(staff, quantity="0", packed_included="yes")
     assert (refused.status_code, "from 50 to 0 is unusually large" in text(refused)) == (409, True)
     review = staff.confirm(refused, confirm="on")
     assert ("These orders lose unitso1" in text(review), shop.stock().on_hand) == (True, 50)
     staff.follow(staff.confirm(review))
     assert shop.stock().on_hand == 0
+
+
+def test_a_count_asks_about_packed_parcels_and_adds_their_units(shop, staff):
+    shop.policy = Policy(sender="person")
+    shop.receive("pot")
+    shop.place("o1")
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), shop.worker(), wake_ready_jobs=True)
+    shop.handler.execute(PackParcel("o1", lines={1: 3, 2: 1}), actor="test")
+    undecided = count(staff, quantity="47")
+    assert "3 x cup were in packed parcels; say whether" in text(undecided)
+    assert "stays at 50 (with 3 in packed parcels)" in text(staff.confirm(undecided, packed_included="no"))
+    assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes"))
+
+
+def test_an_unknown_sku_is_dismissed_from_the_home_page(shop, database, admin):
+    shop.receive("cup")
+    shop.place("o1")
+    drive(shop, lambda: shop.stock("pot").backordered, shop.worker(steps=ALLOCATION), wake_ready_jobs=True)
+    catch_up(database)
+    assert {"/edit/o1", "/stock/expect?sku=pot"} <= set(admin.page("/attention").links)
+    assert "The order waits for pot" in admin.page("/order/o1").text
+    assert "Dismissed." in admin.follow(admin.submit("/attention", "/dismiss/", note="a new product"))
+    catch_up(database)
+    assert "Nothing needs attention" in admin.page("/attention").text
+    assert "The order waits for pot" not in admin.page("/order/o1").text
 
 
 def test_a_delivery_is_expected_changed_received_in_parts_and_cancelled(shop, database, staff):
