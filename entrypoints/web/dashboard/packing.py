@@ -98,10 +98,9 @@ def submit(context: RequestContext) -> Page:
 def label(context: RequestContext, number: int, order_id: str) -> Response:
     """Serve a parcel's label for the frame on the Pack page. No other response of the dashboard may be framed."""
     batch = context.services.print_batches.labels(Selection(parcels=[f"{order_id}/{number}"]), actor=context.user.actor)
-    if batch.content:
-        response = file_response("label", batch.content, batch.media_type)
-    else:
-        response = Response(batch.skipped[0].reason, 409, {"Content-Security-Policy": "frame-ancestors 'none'"})
+    if batch.skipped:
+        raise CommandRefused(batch.skipped[0].reason)
+    response = file_response("label", batch.content, batch.media_type)
     policy = response.headers["Content-Security-Policy"].replace("frame-ancestors 'none'", "frame-ancestors 'self'")
     response.headers.update({"Content-Security-Policy": policy, "X-Frame-Options": "SAMEORIGIN"})
     return response

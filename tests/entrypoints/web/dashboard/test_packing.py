@@ -176,9 +176,15 @@ def test_the_routes_that_warehouse_staff_can_use():
     names = {role: {route.name for route in ROUTES if route.required_role is role} for role in Role}
     assert names[Role.LOOK] == {
         *("attention", "orders", "export", "search", "order", "warehouse", "parcel_page", "returns", "steps"),
-        *("dead_letters", "dead_letter", "pipeline", "stock", "reports", "settings"),
+        *("dead_letters", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
     }
-    assert names[Role.WAREHOUSE] == {"pack", "pack_scan", "pack_parcel", "pack_label"}
+    actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
+    actions += ("expect", "change_incoming", "cancel_incoming")
+    assert names[Role.WAREHOUSE] == {
+        *("pack", "pack_scan", "pack_parcel", "pack_label", "preview_shipping", "ship_parcels"),
+        *("slips", "slip", "labels", "label", "forms"),
+        *(name + suffix for name in actions for suffix in ("", "_form")),
+    }
 
 
 def test_warehouse_staff_cannot_reveal_personal_data(packer):
