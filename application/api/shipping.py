@@ -13,7 +13,7 @@ from orderwright.application.api.models import Document, Page, Parcel
 from orderwright.application.api.operation import Id, Number, Operation
 from orderwright.application.api.orders import get_order, load_orders
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands.command import check_warehouse
+from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.shipping import commands, packing
 from orderwright.application.shipping.batch_types import PrintBatch, Selection
 from orderwright.domain.errors import NotFound

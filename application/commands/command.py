@@ -10,7 +10,6 @@ from msgspec.structs import replace
 
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
-from orderwright.application.commands.stock_command import check_warehouse as check_warehouse  # noqa: PLC0414
 from orderwright.application.commands.validation import Lines
 from orderwright.application.ports.encryption import ERASED, KeyStore
 from orderwright.application.ports.store import RecordedEvent

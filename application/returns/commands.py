@@ -11,11 +11,11 @@ from orderwright.application.commands.command import (
     OrderCommand,
     Transition,
     as_units,
-    check_warehouse,
     require_bundles,
     with_skus,
 )
 from orderwright.application.commands.result import Effect
+from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.returns.settlement import SettlingCommand, require_address
 from orderwright.application.submission import parse_note

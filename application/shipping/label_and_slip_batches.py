@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import NamedTuple
 
-from orderwright.application.commands.command import check_warehouse
+from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.queries.order_detail import order_events
