@@ -60,7 +60,7 @@ bench-check: venv-dev ## check for large performance regressions, in about a min
 	@$(BIN)/python -m benchmarks.check $(ARGS)
 
 .PHONY: bench-peers
-bench-peers: venv-dev ## compare throughput with Celery on RabbitMQ and with DBOS
+bench-peers: venv-dev ## compare throughput with Celery on RabbitMQ, DBOS and Temporal
 	@$(BIN)/python -m benchmarks.peers $(ARGS)
 
 .PHONY: bench-scale

@@ -1,1 +1,1 @@
-"""Comparison with Celery and DBOS on the same orders, steps, events and gateways (`make bench-peers`)."""
+"""Comparison with Celery, DBOS and Temporal on the same orders, steps, events and gateways (`make bench-peers`)."""

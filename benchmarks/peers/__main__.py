@@ -1,12 +1,14 @@
-"""Compare Orderwright's throughput and CPU time with a Celery chain on RabbitMQ and with a DBOS workflow.
+"""Compare Orderwright's throughput and CPU time with a Celery chain on RabbitMQ, and DBOS and Temporal workflows.
 
 Client threads submit the same orders to each running system, one order per call. Timing runs from the first stored
 order to the last closed order. Each system has two workers and the same PostgreSQL settings. Orderwright runs with
-default settings and calls the HTTP simulator; `job.py` lists the work that the other systems skip.
+default settings and calls the HTTP simulator; `job.py` lists the work that the other systems skip. Temporal
+runs on its development server, which stores in SQLite. It is skipped unless the program `temporal` is on PATH.
 """
 
 import argparse
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -25,6 +27,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from benchmarks.deployed import CLOSED_ORDERS, Deployment, deploy
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
+from benchmarks.peers import temporal_server
 from benchmarks.peers.environment import PACKAGES, ROOT, peer_python
 from benchmarks.peers.job import SCHEMA, SKUS, make_order, submit_all
 from benchmarks.resource_usage import CpuMeter, postmaster_of
@@ -37,7 +40,8 @@ WORKERS = 2
 TIMEOUT_S = 900.0
 STOP_TIMEOUT_S = 30.0
 LATENCIES_MS = (0, 300)
-CELERY, DBOS = "benchmarks.peers.with_celery", "benchmarks.peers.with_dbos"
+SYSTEMS = ("celery", "dbos", "temporal")
+CELERY, DBOS, TEMPORAL = (f"benchmarks.peers.with_{system}" for system in SYSTEMS)
 CELERY_WORKER = (
     f"celery -A {CELERY} worker --loglevel ERROR --without-gossip --without-mingle --without-heartbeat "
     "--concurrency {concurrency}"
@@ -56,6 +60,10 @@ class Peer:
     send: str
     concurrency: Mapping[int, int]
 
+    @property
+    def system(self) -> str:
+        return self.name.partition(",")[0].lower()
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
@@ -70,6 +78,8 @@ PEERS = (
     Peer("Celery, prefork", f"{CELERY_WORKER} --prefetch-multiplier 64", CELERY, {0: 8}),
     Peer("DBOS, transactions", f"{DBOS} work", f"{DBOS} with_transactions", {0: 16, 300: 200}),
     Peer("DBOS, steps only", f"{DBOS} work", f"{DBOS} with_steps", {0: 16, 300: 200}),
+    Peer("Temporal, activities", f"{TEMPORAL} work", f"{TEMPORAL} with_activities", {0: 100, 300: 200}),
+    Peer("Temporal, local activities", f"{TEMPORAL} work", f"{TEMPORAL} with_local_activities", {0: 100, 300: 200}),
 )
 
 
@@ -96,14 +106,18 @@ def _submission(number: int) -> dict[str, object]:
     }
 
 
-def measure_peer(peer: Peer, orders: int, clients: int, latency_ms: int, node: RabbitNode) -> Result:
-    """Run a peer once on a fresh database."""
+def measure_peer(peer: Peer, orders: int, clients: int, latency_ms: int) -> Result:
+    """Run a peer once on a fresh database, with a fresh server if it needs one."""
     with ExitStack() as stack:
         dsn, concurrency = _database(stack.enter_context(fresh_database())), peer.concurrency[latency_ms]
-        environment = os.environ | {
+        environment, servers = dict(os.environ), [postmaster_of(dsn)]
+        if peer.system in SERVERS:
+            variable, run_server = SERVERS[peer.system]
+            environment[variable], pid = stack.enter_context(run_server())
+            servers.append(pid)
+        environment |= {
             "DATABASE_URL": _url(dsn, "job"),
             "SYSTEM_URL": _url(dsn, "system"),
-            "BROKER_URL": node.url,
             "LATENCY_MS": str(latency_ms),
             "CONCURRENCY": str(concurrency),
         }
@@ -113,11 +127,28 @@ def measure_peer(peer: Peer, orders: int, clients: int, latency_ms: int, node: R
 
         workers = [start(peer.work.format(concurrency=concurrency)) for _ in range(WORKERS)]
         monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-        pids = [*workers, postmaster_of(dsn), *([pid_of(node)] if peer.send == CELERY else [])]
         start(f"{peer.send} {orders} {clients}")
-        meter = CpuMeter({"all": pids})
+        meter = CpuMeter({"all": [*workers, *servers]})
         seconds = _wait_until_closed(monitor, orders)
         return Result(per_s=orders / seconds, cpu_ms=meter.used()["all"] / orders * 1000)
+
+
+@contextmanager
+def _rabbitmq() -> Iterator[tuple[str, int]]:
+    """Start an empty broker, and yield its URL and process ID."""
+    script = find_server_script()
+    assert script is not None
+    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
+        node = RabbitNode(Path(directory), script)
+        node.start()
+        try:
+            yield node.url, pid_of(node)
+        finally:
+            node.stop()
+
+
+SERVERS = {"celery": ("BROKER_URL", _rabbitmq), "temporal": ("TEMPORAL_ADDRESS", temporal_server.temporal_server)}
+"""The environment variable for the address of a system's server, and the function that runs the server."""
 
 
 def _database(server: str) -> str:
@@ -165,17 +196,17 @@ def _show(name: str, runs: Sequence[Result], ours: Sequence[Result]) -> None:
     """Print one row. Ratios are computed per round."""
     ratio = median(baseline.per_s / run.per_s for baseline, run in zip(ours, runs, strict=True))
     rate, cost = median(run.per_s for run in runs), median(run.cpu_ms for run in runs)
-    print(f"{name:24}{rate:>10.0f}{ratio:>14.1f}{cost:>20.1f}", flush=True)
+    print(f"{name:28}{rate:>10.0f}{ratio:>14.1f}{cost:>20.1f}", flush=True)
 
 
-def _compare(rounds: int, orders: int, clients: int, latency_ms: int, node: RabbitNode) -> None:
-    peers = [peer for peer in PEERS if latency_ms in peer.concurrency]
+def _compare(rounds: int, orders: int, clients: int, latency_ms: int, systems: Sequence[str]) -> None:
+    peers = [peer for peer in PEERS if peer.system in systems and latency_ms in peer.concurrency]
     results: dict[str, list[Result]] = {ORDERWRIGHT: []} | {peer.name: [] for peer in peers}
     for _ in range(rounds):
         results[ORDERWRIGHT].append(measure_orderwright(orders, clients, latency_ms))
         for peer in peers:
-            results[peer.name].append(measure_peer(peer, orders, clients, latency_ms, node))
-    print(f"\n{f'latency {latency_ms} ms':24}{'orders/s':>10}{'our speedup':>14}{'CPU ms per order':>20}")
+            results[peer.name].append(measure_peer(peer, orders, clients, latency_ms))
+    print(f"\n{f'latency {latency_ms} ms':28}{'orders/s':>10}{'our speedup':>14}{'CPU ms per order':>20}")
     for name, runs in results.items():
         _show(name, runs, results[ORDERWRIGHT])
 
@@ -186,21 +217,24 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--orders", type=int, default=1000)
     parser.add_argument("--clients", type=int, default=8, help="threads that submit orders")
+    parser.add_argument("--peers", nargs="*", choices=SYSTEMS, default=SYSTEMS, help="systems to compare with")
+    parser.add_argument(
+        "--latencies", nargs="+", type=int, choices=LATENCIES_MS, default=LATENCIES_MS, help="service latencies in ms"
+    )
     options = parser.parse_args()
-    script = find_server_script()
-    if script is None:
+    systems = list(options.peers)
+    if "celery" in systems and find_server_script() is None:
         parser.exit(1, "RabbitMQ is not installed (Debian: apt install rabbitmq-server)\n")
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
     print("peers:  ", ", ".join(PACKAGES))
-    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
-        node = RabbitNode(Path(directory), script)
-        node.start()
-        try:
-            for latency_ms in LATENCIES_MS:
-                _compare(options.rounds, options.orders, options.clients, latency_ms, node)
-        finally:
-            node.stop()
+    if "temporal" in systems and shutil.which(temporal_server.PROGRAM):
+        print("        ", temporal_server.describe_server())
+    elif "temporal" in systems:
+        print("        ", temporal_server.NOT_INSTALLED)
+        systems = [system for system in systems if system != "temporal"]
+    for latency_ms in options.latencies:
+        _compare(options.rounds, options.orders, options.clients, latency_ms, systems)
 
 
 if __name__ == "__main__":

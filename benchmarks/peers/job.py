@@ -1,9 +1,9 @@
 """The ten-step order workflow, written for a conventional task queue: call a service, then store the step's events.
 
 It writes the same events as Orderwright to a similar table. Each step is one statement and one commit, and a repeated
-step writes nothing. It does less than Orderwright, which always favors Celery and DBOS. It records a request with its
-response instead of before the call, knows versions and order contents without reading them, and does no event replay,
-fencing, validation, encryption or projection. A service call is a sleep, so it costs no CPU time for HTTP.
+step writes nothing. It does less than Orderwright, which always favors the other systems. It records a request with
+its response instead of before the call, knows versions and order contents without reading them, and does no event
+replay, fencing, validation, encryption or projection. A service call is a sleep, so it costs no CPU time for HTTP.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Test that the benchmark workflow for Celery and DBOS does the same work as Orderwright."""
+"""Test that the benchmark workflow for Celery, DBOS and Temporal does the same work as Orderwright."""
 
 import psycopg
 import pytest

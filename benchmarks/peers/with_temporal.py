@@ -1,0 +1,115 @@
+"""The benchmark workflow as a Temporal workflow, in two variants, on the development server, which stores in SQLite.
+
+`with_activities` runs each step as an activity, which is Temporal's default. `with_local_activities` follows its advice
+for short, idempotent steps: the worker runs them without asking the server and records their results together.
+As Temporal's manual recommends, the pollers scale automatically, and the activities are asynchronous and never block
+the event loop. The workflow sandbox is off, which saves Temporal CPU time. Eager workflow start does not apply, because
+it needs the client and the worker in one process.
+"""
+
+import asyncio
+import os
+import signal
+import sys
+from collections.abc import Awaitable, Callable
+from datetime import timedelta
+
+from psycopg_pool import AsyncConnectionPool
+from temporalio import activity, workflow
+from temporalio.client import Client
+from temporalio.worker import PollerBehaviorAutoscaling, UnsandboxedWorkflowRunner, Worker
+
+from benchmarks.peers.job import DATABASE_ONLY_STEPS, STEPS, Job, Order, Statement, make_order
+
+CONCURRENCY = int(os.environ["CONCURRENCY"])
+LATENCY_S = int(os.environ["LATENCY_MS"]) / 1000
+# SQLite has one writer. With the default maximum of 100 pollers, requests time out while they wait for it.
+POLLERS = PollerBehaviorAutoscaling(maximum=10)
+QUEUE = "orders"
+TIMEOUT = timedelta(seconds=10)
+STICKY_TIMEOUT = timedelta(minutes=5)  # a backlog does not move a workflow to the other worker, which would replay it
+job = Job(latency_ms=0)  # the activity waits instead, without blocking
+pool = AsyncConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=16, kwargs={"autocommit": True}, open=False)
+
+
+async def store(statement: Statement) -> None:
+    async with pool.connection() as connection:
+        await connection.execute(*statement, prepare=True)
+
+
+def _activity(step: Callable[[Job, Order], Statement]) -> Callable[[int], Awaitable[None]]:
+    @activity.defn(name=step.__name__)
+    async def run(number: int) -> None:
+        if LATENCY_S and step not in DATABASE_ONLY_STEPS:
+            await asyncio.sleep(LATENCY_S)
+        await store(step(job, make_order(number)))
+
+    return run
+
+
+@workflow.defn(name="with_activities")
+class WithActivities:
+    @workflow.run
+    async def run(self, number: int) -> None:
+        for step in STEPS:
+            await workflow.execute_activity(step.__name__, number, start_to_close_timeout=TIMEOUT)
+
+
+@workflow.defn(name="with_local_activities")
+class WithLocalActivities:
+    @workflow.run
+    async def run(self, number: int) -> None:
+        for step in STEPS:
+            await workflow.execute_local_activity(step.__name__, number, start_to_close_timeout=TIMEOUT)
+
+
+def print_ready() -> None:
+    sys.stdout.write("ready\n")
+    sys.stdout.flush()
+
+
+async def work(client: Client) -> None:
+    """Run a worker until SIGTERM."""
+    stopped = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stopped.set)
+    async with Worker(
+        client,
+        task_queue=QUEUE,
+        workflows=[WithActivities, WithLocalActivities],
+        activities=[_activity(step) for step in STEPS],
+        workflow_runner=UnsandboxedWorkflowRunner(),
+        sticky_queue_schedule_to_start_timeout=STICKY_TIMEOUT,
+        max_concurrent_workflow_tasks=CONCURRENCY,
+        max_concurrent_activities=CONCURRENCY,
+        max_concurrent_local_activities=CONCURRENCY,
+        workflow_task_poller_behavior=POLLERS,
+        activity_task_poller_behavior=POLLERS,
+    ):
+        print_ready()
+        await stopped.wait()
+
+
+async def send(client: Client, name: str, orders: int, clients: int) -> None:
+    """Submit the orders from `clients` tasks. Each task waits for one submission before it starts the next."""
+    numbers = iter(range(orders))
+
+    async def submit() -> None:
+        for number in numbers:
+            await store(job.place(make_order(number)))
+            await client.start_workflow(name, number, id=f"order-{number}", task_queue=QUEUE)
+
+    print_ready()
+    await asyncio.gather(*(submit() for _ in range(clients)))
+
+
+async def main() -> None:
+    client = await Client.connect(os.environ["TEMPORAL_ADDRESS"])
+    async with pool:
+        if sys.argv[1] == "work":
+            await work(client)
+        else:
+            await send(client, sys.argv[1], int(sys.argv[2]), int(sys.argv[3]))
+
+
+if __name__ == "__main__":
+    asyncio.run(main())
