@@ -4,17 +4,20 @@ This module compares recorded payments with the payment gateway's transactions. 
 with a physical stock count.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.application.ports.store import QueryStore
+from orderwright.application.ports.store import QueryStore, StockStore
 from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.payments import PaymentReconciler
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
+from orderwright.application.reconcile.recent_payments import ReadLedger, RecentOperations
+from orderwright.application.reconcile.recent_stock import RecentStockReconciler
 from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.process.restore import Restore
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
 
@@ -25,6 +28,16 @@ class ReconciliationQuery:
 
     store: QueryStore
     bindings: PaymentBindings
+    stock_store: StockStore
+    latest_restore: Callable[[], Restore | None]
+
+    def period_start(self, since: datetime) -> datetime:
+        """Return `since`, or an earlier time if a restore in the period may have lost earlier events."""
+        restore = self.latest_restore()
+        return min(since, restore.since) if restore and restore.at >= since else since
+
+    def operations(self, read_ledger: ReadLedger, since: datetime, *, is_file: bool) -> RecentOperations:
+        return RecentOperations(self.store, read_ledger, since, is_file)
 
     def provider(
         self, listing: PaymentListing, since: datetime | None, grace: timedelta, on_progress: Progress
@@ -32,12 +45,18 @@ class ReconciliationQuery:
         return ProviderReconciler(self.store, self.bindings, listing, since, grace, on_progress)
 
     def statement(
-        self, pages: Iterator[Sequence[LedgerEntry]], grace: timedelta, on_progress: Progress
+        self, pages: Iterator[Sequence[LedgerEntry]] | RecentOperations, grace: timedelta, on_progress: Progress
     ) -> PaymentReconciler:
         return PaymentReconciler(self.store, pages, grace_period=grace, on_progress=on_progress)
 
-    def export(self, payments: Iterator[ExportedPayment], on_progress: Progress) -> ExportReconciler:
-        return ExportReconciler(self.store, payments, on_progress=on_progress)
+    def export(
+        self, payments: Iterator[ExportedPayment], on_progress: Progress, *, skip_older_events: bool
+    ) -> ExportReconciler:
+        return ExportReconciler(self.store, payments, on_progress, skip_older_events)
 
-    def stock(self, counted: Mapping[str, int] | None, on_progress: Progress) -> Iterator[Difference]:
+    def stock(
+        self, counted: Mapping[str, int] | None, since: datetime | None, on_progress: Progress
+    ) -> Iterator[Difference]:
+        if since:
+            return RecentStockReconciler(self.store, self.stock_store, since, on_progress).compare(counted)
         return reconcile_stock(self.store, counted, on_progress=on_progress)

@@ -12,6 +12,7 @@ from typing import Any
 
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import EventReader
+from orderwright.application.reconcile.recent_payments import CLOCK_SKEW
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
@@ -23,11 +24,15 @@ from orderwright.domain.streams import order_of_key
 
 @dataclass(slots=True)
 class ExportReconciler:
-    """One reconciliation against an export. After `compare` finishes, `compared` is the number of exported payments."""
+    """One reconciliation against an export. After `compare` finishes, `compared` is the number of exported payments.
+
+    With `skip_older_events`, the events before the export's period are read only if a payment is still unmatched.
+    """
 
     store: EventReader
     export: Iterable[ExportedPayment]
     on_progress: Progress = lambda _done, _total: None
+    skip_older_events: bool = False
     compared: int = 0
     _has_intent_ids: bool = False
     _matched: set[ExportedPayment] = field(default_factory=set)
@@ -40,16 +45,18 @@ class ExportReconciler:
         times = [exported.at for exported in by_reference.values()]
         if not times:
             return
-        for keys in self._authorization_keys(log):
-            for authorization in self._load_authorizations(keys):
-                yield from self._compare_payment(authorization, by_reference, min(times), max(times))
-        payments = dict.fromkeys(by_reference.values())
+        oldest, newest, payments = min(times), max(times), dict.fromkeys(by_reference.values())
+        unmatched = [payment for payment in payments if payment.has_money()]
+        start = log.position_before(oldest - CLOCK_SKEW) if self.skip_older_events else 0
+        for reader, after in ((log, start), (LogReader(self.store, self.on_progress, up_to=start), 0)):
+            for keys in self._authorization_keys(reader, after):
+                for authorization in self._load_authorizations(keys):
+                    yield from self._compare_payment(authorization, by_reference, oldest, newest)
+            unmatched = [payment for payment in unmatched if payment not in self._matched]
+            if not unmatched:
+                break
         self.compared = len(payments)
-        yield from (
-            exported_payments.missing_from_events(payment)
-            for payment in payments
-            if payment.has_money() and payment not in self._matched
-        )
+        yield from map(exported_payments.missing_from_events, unmatched)
 
     def _compare_payment(
         self,
@@ -78,9 +85,9 @@ class ExportReconciler:
         if difference := exported_payments.compare_payment(exported, authorization, newest=newest):
             yield difference
 
-    def _authorization_keys(self, log: LogReader) -> Iterator[Sequence[str]]:
+    def _authorization_keys(self, log: LogReader, after: int) -> Iterator[Sequence[str]]:
         """Yield the idempotency keys of recorded authorizations in pages."""
-        for page in log.pages("payment"):
+        for page in log.pages("payment", after=after):
             yield [recorded.event.key for recorded in page if isinstance(recorded.event, Authorized)]
 
     def _load_authorizations(self, keys: Sequence[str]) -> Iterator[RecordedAuthorization]:

@@ -11,7 +11,8 @@ from datetime import datetime, timedelta
 from typing import Any, Protocol
 
 from orderwright.application.feed.reader import LogReader, Progress
-from orderwright.application.ports.store import EventReader
+from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.application.reconcile.recent_payments import RecentOperations
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import ledgers
@@ -29,10 +30,13 @@ class ReconciliationStore(EventReader, Protocol):
 
 @dataclass(slots=True)
 class PaymentReconciler:
-    """One reconciliation against the ledger. Also totals both sides in minor units by (operation, currency)."""
+    """One reconciliation against the ledger. Also totals both sides in minor units by (operation, currency).
+
+    `statement` is the whole ledger in pages, or the operations of a period.
+    """
 
     store: ReconciliationStore
-    statement: Iterable[Sequence[LedgerEntry]]
+    statement: Iterable[Sequence[LedgerEntry]] | RecentOperations
     grace_period: timedelta = GRACE_PERIOD
     on_progress: Progress = lambda _done, _total: None
     recorded_totals: Counter[tuple[str, str]] = field(default_factory=Counter)
@@ -46,9 +50,14 @@ class PaymentReconciler:
         progress. Memory use grows by one integer per ledger entry.
         """
         started, log = self.store.now(), LogReader(self.store, self.on_progress)
-        for page in self.statement:
+        pages: Iterable[Sequence[LedgerEntry]]
+        if isinstance(self.statement, RecentOperations):
+            pages, events = self.statement.entries(log), self.statement.events()
+        else:
+            pages, events = self.statement, log.events("payment")
+        for page in pages:
             yield from self._compare_page(page)
-        yield from self._missing_from_ledger(started, log)
+        yield from self._missing_from_ledger(started, events)
 
     def _compare_page(self, page: Sequence[LedgerEntry]) -> Iterator[Difference]:
         operations = self._load_operations({order_of_key(entry.key) for entry in page})
@@ -75,9 +84,9 @@ class PaymentReconciler:
             operations |= ledgers.recorded_operations(events)
         return operations
 
-    def _missing_from_ledger(self, started: datetime, log: LogReader) -> Iterator[Difference]:
+    def _missing_from_ledger(self, started: datetime, events: Iterable[RecordedEvent]) -> Iterator[Difference]:
         """Yield recorded operations that the ledger lacks, except those completed after `started`."""
-        for stored in log.events("payment"):
+        for stored in events:
             stream, event = stored.stream, stored.event
             for recovered in ledgers.recovered_operations(event).values():
                 if recovered.amount:

@@ -1,7 +1,7 @@
 """Compare the payments in the event store with the payments returned by the provider's API, in constant memory."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import islice
@@ -9,7 +9,9 @@ from typing import Protocol
 
 from orderwright.application.feed.reader import PAGE, LogReader, Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.reconcile.payments import GRACE_PERIOD, ReconciliationStore
+from orderwright.application.reconcile.recent_payments import read_payments
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import DECIDER, Authorized, Payment
@@ -26,6 +28,13 @@ class PaymentListing(Protocol):
 
     def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
         """Yield the payments created at or after `since`."""
+        ...
+
+    def changed_pages(self, since: datetime, references: Collection[str]) -> Iterator[Sequence[ProviderPayment]]:
+        """Yield the payments that were created or changed since then, and those with these references, once each.
+
+        Raises `CommandRefused` if the provider no longer knows the changes of that time.
+        """
         ...
 
     def get(self, reference: str) -> ProviderPayment | None:
@@ -57,14 +66,31 @@ class ProviderReconciler:
         for page in self.provider.pages(self.since):
             self.compared += len(page)
             yield from self._compare_page(page)
-        for event, owner in self._authorizations(log):
+        for event, owner in self._authorizations(log.events("payment")):
             self._checksums[hash(event.reference) % BUCKETS] -= hash(event.reference)
             if owner != order_of_key(event.key):
-                yield difference("payment of another order", event.key, _describe(event), f"pays {decode_id(owner)}")
+                yield _of_another_order(event, owner)
         if any(self._checksums.values()):
-            for event, _ in self._authorizations(log):
+            for event, _ in self._authorizations(log.events("payment")):
                 if self._checksums[hash(event.reference) % BUCKETS] and self.provider.get(event.reference) is None:
-                    yield difference("unknown there", event.key, _describe(event), "no record with this reference")
+                    yield _unknown_there(event)
+
+    def compare_changes(self, since: datetime) -> Iterator[Difference]:
+        """Like `compare`, but only for the payments that changed on either side since then, however old they are."""
+        log = LogReader(self.store, self.on_progress)
+        recent = log.events("payment", after=log.position_before(since))
+        events = read_payments(self.store, (require_order_id(recorded.stream) for recorded in recent))
+        authorizations = list(self._authorizations(events))
+        missing = {event.reference for event, _ in authorizations}
+        for page in self.provider.changed_pages(since, frozenset(missing)):
+            self.compared += len(page)
+            missing.difference_update(actual.reference for actual in page)
+            yield from self._compare_page(page)
+        for event, owner in authorizations:
+            if owner != order_of_key(event.key):
+                yield _of_another_order(event, owner)
+            if event.reference in missing:
+                yield _unknown_there(event)
 
     def _compare_page(self, page: Sequence[ProviderPayment]) -> Iterator[Difference]:
         bound = self.bindings.orders_of([actual.reference for actual in page])
@@ -94,16 +120,24 @@ class ProviderReconciler:
             payments[order_id] = DECIDER.evolve(payments[order_id], recorded.event)
         return payments
 
-    def _authorizations(self, log: LogReader) -> Iterator[tuple[Authorized, str]]:
+    def _authorizations(self, stored: Iterable[RecordedEvent]) -> Iterator[tuple[Authorized, str]]:
         """Yield each authorization with the order that owns its payment. Those of other gateways have no binding."""
         events = (
             event
-            for event in (recorded.event for recorded in log.events("payment"))
+            for event in (recorded.event for recorded in stored)
             if isinstance(event, Authorized) and (self.since is None or event.at >= self.since)
         )
         while page := list(islice(events, PAGE)):
             owners = self.bindings.orders_of([event.reference for event in page])
             yield from ((event, owners[event.reference]) for event in page if event.reference in owners)
+
+
+def _of_another_order(event: Authorized, owner: str) -> Difference:
+    return difference("payment of another order", event.key, _describe(event), f"pays {decode_id(owner)}")
+
+
+def _unknown_there(event: Authorized) -> Difference:
+    return difference("unknown there", event.key, _describe(event), "no record with this reference")
 
 
 def _describe(event: Authorized) -> str:

@@ -115,6 +115,11 @@ def recovered_operations(event: payments.PaymentEvent) -> dict[str, RecordedOper
     }
 
 
+def keys_of(event: Any) -> Iterable[str]:  # noqa: ANN401 - its fields depend on its `LEDGER`
+    """Return the idempotency keys of the operations that a payment event starts, ends or recovers."""
+    return (event.key,) if type(event) in _EFFECTS else recovered_operations(event)
+
+
 def compare_entry(
     entry: LedgerEntry, recorded: RecordedOperation | None, *, now: datetime, grace_period: timedelta
 ) -> Difference | None:
@@ -175,13 +180,15 @@ class StockReconciler:
     """Replays all events to check that stock allocations and backorders match the orders.
 
     They must match at every position, because one transaction writes both. `queued` holds each order's backordered
-    units by (stock stream, order ID), according to the order's events.
+    units by (stock stream, order ID), according to the order's events. `used_streams` are the stock streams in which an
+    order has ever had a parcel or a backorder.
     """
 
     stock: dict[str, list[stocks.StockEvent]] = field(default_factory=dict)
     states: dict[str, stocks.Stock] = field(default_factory=dict)
     parcels: dict[str, fulfillments.FulfillmentCreated] = field(default_factory=dict)
     queued: dict[str, Quantities] = field(default_factory=dict)
+    used_streams: set[str] = field(default_factory=set)
 
     def read(self, stream: str, event: Any) -> None:  # noqa: ANN401 - the category determines the type
         """Process the next event in global order."""
@@ -192,6 +199,7 @@ class StockReconciler:
         match event:
             case fulfillments.FulfillmentCreated():
                 self.parcels[event.fulfillment_id] = event
+                self.used_streams.update(stock_stream(event.warehouse, item.sku) for item in event.units)
             case fulfillments.StoodDown() | fulfillments.HandedOver() | fulfillments.ShipmentAccepted():
                 self.parcels.pop(entity_id, None)
             case (
@@ -204,6 +212,7 @@ class StockReconciler:
             case fulfillments.UnitsRestored(units=units) | fulfillments.UnitsAdded(units=units):
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=add_units(parcel.units, units))
+                self.used_streams.update(stock_stream(parcel.warehouse, item.sku) for item in units)
             case FulfillmentPlanned() | LinesCancelled() | AssignmentExtended() | OrderEdited():
                 self._set_backorders(entity_id, event)
             case OrderClosed():
@@ -225,6 +234,7 @@ class StockReconciler:
             key = (stock_stream(backorder.warehouse, backorder.units.sku), order_id)
             waiting[key] = waiting.get(key, 0) + backorder.units.quantity
         self.queued[order_id] = waiting
+        self.used_streams.update(stream for stream, _ in waiting)
 
     def differences(self, counted: Mapping[str, int] | None = None) -> Iterator[Difference]:
         """Yield all mismatches. `counted` holds physical inventory counts by stock stream."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -116,8 +116,8 @@ class Gateway:
         """Read a payments export from the provider's dashboard. Returns None if the file is a statement instead."""
         return next(filter(None, (provider.payments.read_export(file) for provider in providers.PROVIDERS)), None)
 
-    def statement(self, file: Path | None) -> Iterator[Sequence["LedgerEntry"]]:
-        """Return the pages of the payment gateway's statement, from `file` or over HTTP."""
+    def statement(self, file: Path | None, since: datetime | None = None) -> Iterator[Sequence["LedgerEntry"]]:
+        """Return the pages of the payment gateway's statement, from `file` or over HTTP. A file ignores `since`."""
         from orderwright.infrastructure.gateways.adapter_selection import auth_headers
         from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages, read_ledger_pages
 
@@ -135,7 +135,10 @@ class Gateway:
                 "set it, or pass a statement file with --statement"
             )
         return fetch_ledger_pages(
-            self.statement_url, deadline_s=self._settings.call_deadline_s, headers=auth_headers(self._settings)
+            self.statement_url,
+            deadline_s=self._settings.call_deadline_s,
+            headers=auth_headers(self._settings),
+            since=since,
         )
 
 

@@ -201,7 +201,10 @@ class Queries:
     def reconciliation(self) -> "ReconciliationQuery":
         from orderwright.application.queries.reconciliation import ReconciliationQuery
 
-        return ReconciliationQuery(store=self._storage.store(), bindings=self._storage.store().payment_bindings)
+        store = self._storage.store()
+        return ReconciliationQuery(
+            store=store, bindings=store.payment_bindings, stock_store=store.stock, latest_restore=store.restores.latest
+        )
 
     @property
     def event_log(self) -> "HistoryStore":

@@ -6,6 +6,7 @@ physical stock count.
 
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -13,10 +14,12 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.queries.display_formatting import format_money
+from orderwright.domain.event_summary_formatting import format_time
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
-from orderwright.entrypoints.cli.exit_codes import FAILED
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.time_options import parse_time_option
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -26,11 +29,17 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
 
 COLUMNS = ["kind", "order_id", "subject", "here", "there"]
+NOT_CHECKED = (
+    "checked only the changes since {}. Not checked: older differences, edits to older events or gateway entries, and "
+    "stock snapshots. Omit --since to compare all records"
+)
+EARLIEST_START = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 @command(app, "reconcile", data=True, settings=GATEWAY_OPTIONS)
-def reconcile(
+def reconcile(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
+    *,
     statement: Annotated[
         Path | None,
         typer.Option(
@@ -60,8 +69,16 @@ def reconcile(
             max=36_500,
         ),
     ] = None,
+    since: Annotated[
+        str | None,
+        typer.Option(help="check only what changed since this date or time; 3d means three days ago"),
+    ] = None,
 ) -> int:
     """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference.
+
+    With --since, the command checks the payments, orders, stock and returns that changed on either side in the period,
+    and all entries of a --statement or --count file. It does not find or repeat older differences, and it trusts the
+    stock snapshots. With Stripe's API, the period can be at most 30 days.
 
     With Stripe and no --statement, the command reads every payment through the API, 100 per request, and skips other
     installations' payments. Captures and refunds made in the Stripe Dashboard match once a worker has recorded them.
@@ -100,6 +117,7 @@ def reconcile(
     """
     cli.use_dev_simulator()
     with cli.runtime() as runtime:
+        start = None if since is None else _period_start(cli, runtime, since, days)
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
         payments = runtime.gateway.payment_features
@@ -110,7 +128,7 @@ def reconcile(
                 param_hint="--days",
             )
         if use_api:
-            money = _compare_provider(runtime, days, timedelta(seconds=timeout), summary_lines)
+            money = _compare_provider(runtime, days, start, timedelta(seconds=timeout), summary_lines)
         elif count and not statement and not runtime.gateway.statement_url:
             cli.echo(
                 "the payment gateway's transactions are not available: comparing stock only; pass --statement "
@@ -118,12 +136,12 @@ def reconcile(
             )
             money = iter(())
         elif statement and (export := runtime.gateway.export(statement)):
-            money = _compare_export(runtime, export, summary_lines)
+            money = _compare_export(runtime, export, start, summary_lines)
         else:
-            money = _compare_payments(runtime, statement, timedelta(seconds=timeout), summary_lines)
-        differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted)))
+            money = _compare_payments(runtime, statement, start, timedelta(seconds=timeout), summary_lines)
+        differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted, start)))
         cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
-        for line in summary_lines:
+        for line in chain(summary_lines, [NOT_CHECKED.format(format_time(start))] if start else []):
             cli.echo(line)
     if differences.number > limit:
         cli.echo(f"{limit} of {differences.number} differences shown; --limit shows more")
@@ -144,13 +162,34 @@ class DifferenceCounter:
                 yield difference
 
 
+def _period_start(cli: Cli, runtime: "Runtime", since: str, days: int | None) -> datetime:
+    if days:
+        raise Usage("--since and --days cannot be combined; --since also finds the changes to older payments")
+    requested = parse_time_option(cli, since, "--since")
+    if not EARLIEST_START <= requested <= datetime.now(UTC):
+        raise Usage(f"--since {since} must be in the past, and not before {EARLIEST_START.year}")
+    start = runtime.queries.reconciliation.period_start(requested)
+    if start < requested:
+        cli.echo(
+            f"the period starts earlier, at {format_time(start)}, because the database was restored or failed over"
+        )
+    return start
+
+
 def _compare_payments(
-    runtime: "Runtime", statement: Path | None, timeout: timedelta, summary_lines: list[str]
+    runtime: "Runtime", statement: Path | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
 ) -> "Iterator[Difference]":
     """Yield payment differences, then append the totals to `summary_lines`."""
+    query, read_ledger = runtime.queries.reconciliation, partial(runtime.gateway.statement, statement)
+    recent = query.operations(read_ledger, since, is_file=statement is not None) if since else None
     with progress("reading payments") as show:
-        money = runtime.queries.reconciliation.statement(runtime.gateway.statement(statement), timeout, show)
+        money = query.statement(recent or read_ledger(), timeout, show)
         yield from money.compare()
+    if recent and recent.not_covered:
+        summary_lines.append(
+            f"{len(recent.not_covered)} payment operation(s) not checked, because they may be older than the "
+            f"statement; pass a statement that starts a day before {format_time(min(recent.not_covered))}"
+        )
     for operation, currency in sorted({*money.recorded_totals, *money.gateway_totals}):
         recorded, external = money.recorded_totals[operation, currency], money.gateway_totals[operation, currency]
         summary_lines.append(
@@ -161,21 +200,21 @@ def _compare_payments(
 
 
 def _compare_provider(
-    runtime: "Runtime", days: int | None, timeout: timedelta, summary_lines: list[str]
+    runtime: "Runtime", days: int | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
 ) -> "Iterator[Difference]":
-    query, since = runtime.queries.reconciliation, datetime.now(UTC) - timedelta(days=days) if days else None
+    query, created = runtime.queries.reconciliation, datetime.now(UTC) - timedelta(days=days) if days else None
     with progress("reading payments") as show:
-        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), since, timeout, show)
-        yield from _suggest_sync(comparison.compare(), summary_lines)
+        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, timeout, show)
+        yield from _suggest_sync(comparison.compare_changes(since) if since else comparison.compare(), summary_lines)
     summary_lines.append(f"{comparison.compared} payments at Stripe compared")
 
 
 def _compare_export(
-    runtime: "Runtime", export: "Iterator[ExportedPayment]", summary_lines: list[str]
+    runtime: "Runtime", export: "Iterator[ExportedPayment]", since: datetime | None, summary_lines: list[str]
 ) -> "Iterator[Difference]":
 
     with progress("reading payments") as show:
-        comparison = runtime.queries.reconciliation.export(export, show)
+        comparison = runtime.queries.reconciliation.export(export, show, skip_older_events=since is not None)
         yield from _suggest_sync(comparison.compare(), summary_lines)
     summary_lines.append(f"{comparison.compared} payments of the export compared")
 
@@ -199,7 +238,9 @@ def _read_stock_count(cli: Cli, path: Path) -> "Mapping[str, int]":
     return count.units
 
 
-def _compare_stock(runtime: "Runtime", counted: "Mapping[str, int] | None") -> "Iterator[Difference]":
+def _compare_stock(
+    runtime: "Runtime", counted: "Mapping[str, int] | None", since: datetime | None
+) -> "Iterator[Difference]":
 
     with progress("reading events") as show:
-        yield from runtime.queries.reconciliation.stock(counted, show)
+        yield from runtime.queries.reconciliation.stock(counted, since, show)

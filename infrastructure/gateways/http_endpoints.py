@@ -6,7 +6,7 @@ The HTTP client and the OpenAPI generator both use these definitions.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, Protocol, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 import orjson
 from pydantic import TypeAdapter
@@ -63,16 +63,18 @@ class Mutation(Generic[B, M]):
 
 @dataclass(frozen=True, slots=True)
 class Query(Generic[M]):
-    """A GET operation whose path ends with one `{parameter}`."""
+    """A GET operation whose path ends with one `{parameter}`. `query_parameters` describes the optional ones."""
 
     description: str
     path: str
     response_type: TypeAdapter[M]
     expected_error: ExpectedError | None = None
+    query_parameters: tuple[tuple[str, str], ...] = ()
 
-    def get(self, pool: Transport, name: str) -> HttpResponse:
+    def get(self, pool: Transport, name: str, query: Mapping[str, str] | None = None) -> HttpResponse:
         """Send the request and return the raw response."""
-        return pool.get(self.path[: self.path.index("{")] + quote(name, safe=""))
+        path = self.path[: self.path.index("{")] + quote(name, safe="")
+        return pool.get(f"{path}?{urlencode(query)}" if query else path)
 
     def call(self, pool: Transport, name: str) -> M:
         """Send the request and return the parsed response. See `parse` for the errors raised."""
@@ -105,6 +107,9 @@ MOVEMENTS = Query(
     "List ledger entries for `orderwright reconcile`; the first cursor is `start`",
     "/payments/movements/{cursor}",
     responses.MOVEMENTS,
+    query_parameters=(
+        ("since", "An RFC 3339 time, sent with every page. Omit only entries added before it, whatever their `at`"),
+    ),
 )
 
 BUY_LABEL = Mutation("Buy a shipping label", "/carrier/labels", requests.BuyLabel, responses.BOUGHT)

@@ -138,7 +138,13 @@ def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonO
     name = operation.path[operation.path.index("{") + 1 : -1]
     return {
         **common,
-        "parameters": [{"name": name, "in": "path", "required": True, "schema": {"type": "string"}}],
+        "parameters": [
+            {"name": name, "in": "path", "required": True, "schema": {"type": "string"}},
+            *(
+                {"name": parameter, "in": "query", "description": description, "schema": {"type": "string"}}
+                for parameter, description in operation.query_parameters
+            ),
+        ],
         "responses": {
             **results,
             **_errors("401", "429", "default"),

@@ -6,6 +6,7 @@ The transactions come from the gateway's HTTP API or from a downloaded JSON file
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
+from datetime import UTC, datetime
 from itertools import chain, islice
 from pathlib import Path
 
@@ -29,17 +30,18 @@ class NoLedger(Poison):
 
 
 def fetch_ledger_pages(
-    base_url: str, *, deadline_s: float, headers: Mapping[str, str] | None = None
+    base_url: str, *, deadline_s: float, headers: Mapping[str, str] | None = None, since: datetime | None = None
 ) -> Iterator[Sequence[LedgerEntry]]:
     """Yield every page of the ledger from the gateway. Gateway errors propagate.
 
     `GET /payments/movements/{cursor}` returns `{"movements": [...], "next": cursor or null}`. The first cursor is
-    `start`.
+    `start`. With the query parameter `since`, the gateway may leave out the entries that it posted earlier.
     """
+    query = {"since": since.astimezone(UTC).replace(microsecond=0, tzinfo=None).isoformat() + "Z"} if since else {}
     with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as pool:
         cursor: str | None = "start"
         while cursor is not None:
-            response = http_endpoints.MOVEMENTS.get(pool, cursor)
+            response = http_endpoints.MOVEMENTS.get(pool, cursor, query)
             if cursor == "start" and response.status in http_endpoints.NOT_OFFERED:
                 raise NoLedger(f"the payment gateway provides no list of transactions (status {response.status})")
             page = parse(response, http_endpoints.MOVEMENTS.response_type)

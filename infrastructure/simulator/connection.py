@@ -105,6 +105,7 @@ class Connection(asyncio.Protocol):
         request = Request(
             method=self._parser.get_method().decode("ascii"),
             path=self._url.partition(b"?")[0].decode("latin-1"),
+            query=self._url.partition(b"?")[2].decode("latin-1"),
             headers=self._headers,
             body=self._body,
         )

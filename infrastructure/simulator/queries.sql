@@ -138,16 +138,20 @@ SELECT currency, SUM(amount) FROM voids GROUP BY currency ORDER BY currency
 SELECT currency, SUM(amount) FROM refunds GROUP BY currency ORDER BY currency
 
 -- name: page_authorize
-SELECT rowid, key, reference, amount, currency, at FROM authorizations WHERE rowid > :after ORDER BY rowid LIMIT :limit
+SELECT rowid, key, reference, amount, currency, at FROM authorizations
+WHERE rowid > :after AND at >= :since ORDER BY rowid LIMIT :limit
 
 -- name: page_capture
-SELECT rowid, key, reference, amount, currency, at FROM captures WHERE rowid > :after ORDER BY rowid LIMIT :limit
+SELECT rowid, key, reference, amount, currency, at FROM captures
+WHERE rowid > :after AND at >= :since ORDER BY rowid LIMIT :limit
 
 -- name: page_void
-SELECT rowid, key, reference, amount, currency, at FROM voids WHERE rowid > :after ORDER BY rowid LIMIT :limit
+SELECT rowid, key, reference, amount, currency, at FROM voids
+WHERE rowid > :after AND at >= :since ORDER BY rowid LIMIT :limit
 
 -- name: page_refund
-SELECT rowid, key, reference, amount, currency, at FROM refunds WHERE rowid > :after ORDER BY rowid LIMIT :limit
+SELECT rowid, key, reference, amount, currency, at FROM refunds
+WHERE rowid > :after AND at >= :since ORDER BY rowid LIMIT :limit
 
 -- name: counts
 SELECT 'authorizations', COUNT(*) FROM authorizations

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
-from urllib.parse import unquote
+from urllib.parse import parse_qsl, unquote
 
 from pydantic import BaseModel, ValidationError
 
@@ -45,6 +45,7 @@ class Request:
 
     method: str
     path: str
+    query: str = ""
     headers: dict[bytes, bytes]
     body: bytes
 
@@ -103,7 +104,11 @@ class Router:
         return _parse_read(request)
 
     def _movements(self, request: Request) -> Reply:
-        page = transaction_list.page(self._ledger, unquote(request.path.removeprefix(transaction_list.PATH_PREFIX)))
+        cursor = unquote(request.path.removeprefix(transaction_list.PATH_PREFIX))
+        try:
+            page = transaction_list.page(self._ledger, cursor, dict(parse_qsl(request.query)).get("since"))
+        except ValueError:
+            return error_reply(400, "invalid_request", "`since` must be a time such as 2026-11-23T10:00:00Z")
         if request.method != "GET":
             return _wrong_method("GET")
         return _json(page) if page else error_reply(404, "unknown_cursor", "invalid cursor; the first page is `start`")

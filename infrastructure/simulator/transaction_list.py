@@ -6,6 +6,7 @@ rows, so a cursor stays valid.
 """
 
 import re
+from datetime import datetime
 from typing import Any
 
 from orderwright.infrastructure.simulator.ledger import Ledger
@@ -18,13 +19,17 @@ _OPERATIONS = ("authorize", "capture", "void", "refund")
 _CURSOR = re.compile(r"(authorize|capture|void|refund):([0-9]{1,18})")
 
 
-def page(ledger: Ledger, cursor: str) -> dict[str, Any] | None:
-    """Return the transactions after `cursor` (initially `start`) and the next cursor, or None if it is invalid."""
+def page(ledger: Ledger, cursor: str, since: str | None = None) -> dict[str, Any] | None:
+    """Return the transactions after `cursor` (initially `start`) and the next cursor, or None if it is invalid.
+
+    Transactions before the ISO 8601 time `since` are left out. Raises `ValueError` if it is not a time.
+    """
+    since_ms = datetime.fromisoformat(since).timestamp() * 1000 if since else 0
     match = _CURSOR.fullmatch("authorize:0" if cursor == "start" else cursor)
     if match is None:
         return None
     operation, after = match[1], int(match[2])
-    rows = ledger.rows(f"page_{operation}", after=after, limit=PAGE_SIZE)
+    rows = ledger.rows(f"page_{operation}", after=after, since=since_ms, limit=PAGE_SIZE)
     movements = [
         {
             "key": key,

@@ -66,6 +66,14 @@ def test_differences_are_listed_from_both_sides(program: Program, simulator: Sim
     ]
     assert mismatched.code == 1
 
+    command = ("reconcile", "--json", "--gateway-url", simulator.url, "--count", "count.csv", "--since")
+    recent = program.call(*command, "3d")
+    assert (recent.code, recent.json()) == (1, mismatched.json())
+    assert "Not checked: older differences" in recent.err
+    assert [entry["kind"] for entry in program.call(*command, "0s").json()] == ["count"]
+    assert program.call("reconcile", "--json", "--statement", "books.jsonl", "--since", "3d").json() == by_file
+    assert [program.call(*command, *rest).code for rest in (["2999-01-01"], ["3d", "--days", "3"])] == [2, 2]
+
 
 def test_an_export_of_payments_is_compared_by_the_gateways_references(
     program: Program, simulator: Simulator, tmp_path: Path

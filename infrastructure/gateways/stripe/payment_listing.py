@@ -4,23 +4,25 @@ See docs.stripe.com/api/payment_intents/list.
 """
 
 import time
-from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime
+from collections.abc import Callable, Collection, Iterator, Sequence
+from datetime import UTC, datetime, timedelta
 from typing import TypeVar
 
 from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
-from orderwright.domain.errors import Misconfigured, Transient
+from orderwright.domain.errors import CommandRefused, Misconfigured, Transient
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Refund
 from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
+from orderwright.infrastructure.gateways.stripe.webhook_events import changed_payments
 
 T = TypeVar("T")
 
 RETRY_DELAYS_S = (0.5, 2.0, 8.0)
+EVENT_RETENTION = timedelta(days=30)
 
 
 class StripePaymentListing:
@@ -30,15 +32,20 @@ class StripePaymentListing:
         self._client = client
 
     def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
-        fields: dict[str, str | int] = {"expand[]": "data.latest_charge"}
-        if since is not None:
-            fields["created[gte]"] = max(0, int(since.timestamp()))
-        for page in self._client.pages("payment_intents", Page[Intent], fields, with_retries):
-            yield [
-                _to_payment(intent, intent.latest_charge.amount_refunded if intent.latest_charge else 0)
-                for intent in page.data
-                if not self._client.installation.is_foreign(intent.metadata)
-            ]
+        return map(self._own_payments, self._intents(since))
+
+    def changed_pages(self, since: datetime, references: Collection[str]) -> Iterator[Sequence[ProviderPayment]]:
+        """List the new payments. Fetch older ones singly, if they have an event or are among `references`."""
+        if since < datetime.now(UTC) - EVENT_RETENTION:
+            raise CommandRefused(
+                f"Stripe keeps its list of changes for {EVENT_RETENTION.days} days, and the period starts earlier, on "
+                f"{since:%Y-%m-%d}; omit --since to compare all payments"
+            )
+        remaining = {*references, *changed_payments(self._client, since, with_retries)}
+        for page in self._intents(since):
+            remaining.difference_update(intent.id for intent in page.data)
+            yield self._own_payments(page)
+        yield from ([payment] for payment in map(self.get, sorted(remaining)) if payment)
 
     def get(self, reference: str) -> ProviderPayment | None:
         """Return one payment, or None if it is missing or belongs to another installation.
@@ -51,6 +58,19 @@ class StripePaymentListing:
             return None
         refunds = with_retries(lambda: list(self._client.list("refunds", Page[Refund], {"payment_intent": reference})))
         return _to_payment(intent, sum(item.amount for item in refunds if item.status not in {"failed", "canceled"}))
+
+    def _intents(self, since: datetime | None) -> Iterator[Page[Intent]]:
+        fields: dict[str, str | int] = {"expand[]": "data.latest_charge"}
+        if since is not None:
+            fields["created[gte]"] = max(0, int(since.timestamp()))
+        return self._client.pages("payment_intents", Page[Intent], fields, with_retries)
+
+    def _own_payments(self, page: Page[Intent]) -> Sequence[ProviderPayment]:
+        return [
+            _to_payment(intent, intent.latest_charge.amount_refunded if intent.latest_charge else 0)
+            for intent in page.data
+            if not self._client.installation.is_foreign(intent.metadata)
+        ]
 
 
 def with_retries(read: Callable[[], T]) -> T:

@@ -5,9 +5,9 @@ therefore does not rely on the payment data in an event, and fetches the payment
 See docs.stripe.com/webhooks and docs.stripe.com/api/events/types.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
-from typing import Annotated
+from typing import Annotated, Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
@@ -85,9 +85,14 @@ def parse_webhook(body: bytes) -> WebhookEvent | None:
 
 def list_events(client: Client, since: datetime) -> Iterator[tuple[datetime, WebhookEvent]]:
     """List the relevant events, newest first. Stripe retains them for 30 days (/api/events/list)."""
-    types = {f"types[{index}]": name for index, name in enumerate(EVENT_TYPES)}
-    for event in client.list("events", Page[_EventWithData], {"created[gte]": int(since.timestamp()), **types}):
+    for event in client.list("events", Page[_EventWithData], _filter(since)):
         yield datetime.fromtimestamp(event.created, UTC), _to_webhook(event)
+
+
+def changed_payments(client: Client, since: datetime, read: Callable[[Callable[[], Any]], Any]) -> set[str]:
+    """Return the IDs of the payments that have a relevant event since then. `read` executes each request."""
+    events = client.list("events", Page[_EventWithData], _filter(since), read)
+    return {payment for event in events if (payment := _to_webhook(event).payment)}
 
 
 def find_order(client: Client, webhook: WebhookEvent) -> str:
@@ -100,6 +105,11 @@ def find_order(client: Client, webhook: WebhookEvent) -> str:
     # Refunds, disputes and Radar's objects do not carry the payment's metadata.
     intent = client.find(intent_path(webhook.payment), Intent, WITH_CHARGE)
     return "" if client.installation.is_foreign(intent.metadata) else _order_id(intent.metadata)
+
+
+def _filter(since: datetime) -> dict[str, str | int]:
+    types = {f"types[{index}]": name for index, name in enumerate(EVENT_TYPES)}
+    return {"created[gte]": int(since.timestamp()), **types}
 
 
 def _to_webhook(event: _EventWithData) -> WebhookEvent:

@@ -2,6 +2,7 @@
 
 import sqlite3
 from contextlib import closing
+from datetime import timedelta
 
 from orderwright.domain.outside import PaymentAuthorized, PaymentCaptured, PaymentRefunded
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
@@ -36,6 +37,9 @@ def test_transaction_list_includes_every_payment_operation(simulator: Simulator)
         ("capture", "o-1:cap", 1000),
         ("refund", "o-1:refund", 300),
     ]
+    for since, expected in ((movements[0].at, movements), (movements[-1].at + timedelta(seconds=1), [])):
+        pages = fetch_ledger_pages(simulator.url, deadline_s=10, since=since)
+        assert [movement for page in pages for movement in page] == expected
 
 
 def pay(gateways: GatewayRouter) -> tuple[str, str]:

@@ -72,6 +72,30 @@ def test_payments_missing_on_either_side_are_reported(stripe_shop, stripe_accoun
     assert ("a", "payment of another order") in differences(stripe_shop)
 
 
+def test_a_period_includes_older_payments_that_changed_on_either_side(stripe_shop, stripe_account):
+    def changes(since, listing=stripe_shop.gateway.listing):
+        reconciler = ProviderReconciler(shop.store, shop.store.payment_bindings, listing, grace_period=no_grace)
+        return sorted((item.order_id, item.kind) for item in reconciler.compare_changes(since)), reconciler.compared
+
+    shop, payments = stripe_shop, {name: stripe_account.paid(TOTAL) for name in "abcd"}
+    no_grace = timedelta(days=-3)  # Stripe's clock will be ahead
+    shop.submit(payments)
+    shop.finish(*payments)
+    with closing(StripeAccount()) as empty:
+        expected = [(name, "unknown there") for name in payments]
+        assert changes(shop.store.now() - timedelta(hours=1), empty.gateway().listing) == (expected, 0)
+    stripe_account.advance_clock(days=2)
+    since = stripe_account.now() - timedelta(days=1)
+    assert changes(since) == ([], 0)
+    stripe_account.post("refunds", {"payment_intent": payments["a"], "amount": 200})
+    stripe_account.dispute(payments["b"])
+    stripe_account.paid()
+    expected = [("", "unknown here"), ("a", "another amount"), ("b", "disputed there")]
+    assert changes(since) == (differences(shop, grace_period=no_grace), 3) == (expected, 3)
+    with pytest.raises(CommandRefused, match="30 days"):
+        changes(shop.store.now() - timedelta(days=31))
+
+
 def test_a_capture_during_the_listing_is_no_difference(stripe_shop, stripe_account, monkeypatch):
     stripe_shop.submit({"a": stripe_account.paid(TOTAL)})
     stale = list(stripe_shop.gateway.listing.pages(None))
@@ -84,6 +108,14 @@ def exported(reference, at):
     return ExportedPayment(
         references=(reference,), amount=eur(TOTAL), returned=0, is_captured=True, is_authorized=False, at=at
     )
+
+
+def test_older_events_are_read_before_an_exported_payment_is_reported_as_unknown(stripe_shop, stripe_account):
+    stripe_shop.submit({"a": (payment := stripe_account.paid(TOTAL))})
+    stripe_shop.finish("a")
+    export = [exported(name, stripe_shop.store.now() + timedelta(days=2)) for name in (payment, "pi_other")]
+    found = ExportReconciler(stripe_shop.store, export, skip_older_events=True).compare()
+    assert [(item.kind, item.subject) for item in found] == [("unknown here", "pi_other")]
 
 
 def test_an_export_without_intent_ids_is_rejected(stripe_shop, stripe_account):
