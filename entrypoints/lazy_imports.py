@@ -1,5 +1,6 @@
-"""Lazy package exports: import each name on first access."""
+"""Avoid imports that a process does not need, such as the unused exports of a package."""
 
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
 
@@ -25,3 +26,15 @@ def loader(package: str, exports: Mapping[str, Sequence[str]], **aliases: str) -
         return getattr(module, attribute) if attribute else module
 
     return get
+
+
+def import_without(module: str, *, optional: str) -> None:
+    """Import a module as if its optional dependency were not installed. Other modules can still import that later."""
+    if optional in sys.modules:
+        import_module(module)
+        return
+    sys.modules[optional] = None  # type: ignore[assignment]  # makes the import raise ImportError
+    try:
+        import_module(module)
+    finally:
+        del sys.modules[optional]

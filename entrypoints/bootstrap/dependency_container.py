@@ -4,7 +4,6 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, Self
 
-from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.once import once
 from orderwright.application.diagnostics.heartbeat_probes import READY_S, WEB_READY_S, Heartbeat, NullHeartbeat
 from orderwright.application.ports.event_feed import EventFeed
@@ -23,6 +22,7 @@ from orderwright.infrastructure.messaging.admin import BrokerAdmin
 
 if TYPE_CHECKING:
     from orderwright.application.bundles.catalog import BundleCatalog
+    from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.infrastructure.postgres.api_tokens import ApiTokens
     from orderwright.infrastructure.postgres.web_users import WebUsers
@@ -81,8 +81,10 @@ class Runtime:
         return process_config.policy(self.settings)
 
     @once
-    def handler(self, *, dry_run: bool = False) -> CommandHandler:
+    def handler(self, *, dry_run: bool = False) -> "CommandHandler":
         """Return the command handler. `dry_run` skips the master key check, which stores a key on first use."""
+        from orderwright.application.commands.handler import CommandHandler
+
         return CommandHandler(
             store=self.storage.store(),
             send_wakeups=self.messaging.wakeup_sender(),

@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.incoming_webhooks import WebhookSource
 from orderwright.application.ports.payment_bindings import PaymentBindings
@@ -171,6 +170,7 @@ class Webhooks:
 
     def processor(self, send_wakeups: "SendWakeUps", *, poll_provider: bool = False) -> "InboxProcessor":
         """Build the worker that processes the inbox. Its command handler needs no access to customer keys."""
+        from orderwright.application.commands.handler import CommandHandler
         from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
         from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 

@@ -19,7 +19,6 @@ from orderwright.application.ports.health_queries import PoolerStatus
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy
-from orderwright.infrastructure.embedded.shared_server import embedded_server
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
@@ -81,6 +80,8 @@ class Storage:
         return direct
 
     def _embedded(self) -> str:
+        from orderwright.infrastructure.embedded.shared_server import embedded_server
+
         self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
         return self._server.start().dsn
 

@@ -6,9 +6,28 @@ rejected (missing precondition or confirmation), 4 partial success, 5 dependency
 Commands import their dependencies lazily, to keep `--help` and shell completion fast.
 """
 
+import gc
 import os
 import signal
 import sys
+from importlib import import_module
+
+READ_COMMANDS = {
+    "attention list": "needs_attention",
+    "audit export": "audit",
+    "dlq list": "dlq_inspection",
+    "dlq show": "dlq_inspection",
+    "events": "events",
+    "jobs list": "jobs",
+    "orders list": "orders",
+    "orders show": "orders",
+    "orders timeline": "orders",
+    "parcels list": "parcels",
+    "report": "report",
+    "returns list": "returns",
+    "stock show": "stock",
+}
+"""The everyday commands that only read, and their modules. Most of their time is spent on starting."""
 
 
 def main() -> None:
@@ -20,11 +39,29 @@ def main() -> None:
     _enable_failpoints()
     signal.signal(signal.SIGTERM, _terminate)
     try:
-        from orderwright.entrypoints.cli.registry import app
+        if module := READ_COMMANDS.get(" ".join(sys.argv[1:3])) or READ_COMMANDS.get(" ".join(sys.argv[1:2])):
+            _run_read_command(module)
+        else:
+            from orderwright.entrypoints.cli.registry import app
 
-        app(prog_name="orderwright")
+            app(prog_name="orderwright")
     except KeyboardInterrupt:
         sys.exit(130)
+
+
+def _run_read_command(module: str) -> None:
+    """Run a command without loading the others."""
+    gc.set_threshold(200_000)  # imports create many objects, but almost no garbage
+    from orderwright.entrypoints.lazy_imports import import_without
+
+    import_without("structlog", optional="rich")  # for a traceback format that our logs do not use
+    import_module(f"{__name__}.{module}")
+    from orderwright.entrypoints.cli.app import app
+
+    try:
+        app(prog_name="orderwright")
+    finally:
+        gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
 
 
 def _health() -> int:

@@ -11,12 +11,12 @@ version.
 from typing import Any
 
 import psycopg
-from pgmq import get_embedded_install_sql
-from pgmq.install import get_embedded_sql_version
 
 
 def bundled_version() -> str:
     """Return the PGMQ version installed in new databases."""
+    from pgmq.install import get_embedded_sql_version
+
     return get_embedded_sql_version()
 
 
@@ -33,6 +33,8 @@ def extension_version(connection: psycopg.Connection[Any]) -> str | None:
 def install(connection: psycopg.Connection[Any]) -> str:
     """Install PGMQ in the caller's transaction if it is missing. Return a description for the migrations table."""
     if not is_installed(connection):
+        from pgmq import get_embedded_install_sql
+
         connection.execute(get_embedded_install_sql().encode())
         return f"pgmq {bundled_version()}"
     version = extension_version(connection)
