@@ -52,7 +52,7 @@ def _unique_sorted(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 class _LiveOnlySettings(BaseModel):
     """Settings that exist only as live settings."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
+    model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True, defer_build=True)
 
     paused: Annotated[tuple[Step, ...], AfterValidator(_unique_sorted)] | None = Field(
         None, description="processing steps to pause; their jobs wait without using up retry attempts"

@@ -24,7 +24,7 @@ _Text = Annotated[str, Field(min_length=1, max_length=200)]
 class TaxIdSettings(BaseModel):
     """A tax number for customs declarations, and the country that issued it."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     type: _Text
     number: _Text
@@ -34,7 +34,7 @@ class TaxIdSettings(BaseModel):
 class SenderSettings(BaseModel):
     """The sender on a warehouse's labels."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     name: _Text
     street: _Text
@@ -57,7 +57,7 @@ class SenderSettings(BaseModel):
 class ProductSettings(BaseModel):
     """The weight of one unit, its customs data, and the barcode that packers scan."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     weight_g: Grams = 0
     hs_code: Annotated[str, Field(pattern=HS_CODE_PATTERN)] | None = None

@@ -132,7 +132,7 @@ def _validate_warehouse_ids(warehouses: tuple[WarehouseSettings, ...]) -> tuple[
 class RetrySettings(BaseModel):
     """Overrides of the default retry policy for one external service or step."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     attempts: Attempts | None = None
     backoff_s: Seconds | None = None

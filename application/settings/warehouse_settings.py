@@ -18,7 +18,7 @@ class WarehouseSettings(BaseModel):
     `service` replaces the setting `warehouse_service`, and `service_token` is the only token that it receives.
     """
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     id: Identifier
     countries: tuple[Country, ...] = ()
