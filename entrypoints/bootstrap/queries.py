@@ -81,7 +81,7 @@ class Queries:
 
         return OrderDetailQuery(
             store=self._storage.store(),
-            is_unknown_sku=self.stock.is_unknown,
+            is_unknown_sku=lambda sku: self.stock.is_unknown(sku),  # noqa: PLW0108 - connects only for a backorder
             diagnosis=self._storage.diagnosis(),
             keys=self._storage.display_key_store,
             breakers=self._breakers.control,

@@ -25,7 +25,6 @@ from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
 from orderwright.infrastructure.postgres import grants, migrate, schema_check
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
 from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn
-from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.durability_check import require_durability
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, PostgresPersonKeys
@@ -38,6 +37,7 @@ if TYPE_CHECKING:
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.infrastructure.embedded import EmbeddedPostgres
+    from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
     from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
 
 
@@ -164,8 +164,10 @@ class Storage:
 
         return LabelDocuments(self.store(), self.label_files(), self.key_store())
 
-    def dead_letters(self) -> PostgresDeadLetters:
+    def dead_letters(self) -> "PostgresDeadLetters":
         """Return the dead-letter store."""
+        from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
+
         return PostgresDeadLetters(self.store(), self.unchecked_key_store())
 
     @once

@@ -52,6 +52,7 @@ def main() -> None:
 def _run_read_command(module: str) -> None:
     """Run a command without loading the others."""
     gc.set_threshold(200_000)  # imports create many objects, but almost no garbage
+    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # finding them reads the metadata of every package
     from orderwright.entrypoints.lazy_imports import import_without
 
     import_without("structlog", optional="rich")  # for a traceback format that our logs do not use

@@ -170,7 +170,7 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
     order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     edited = line_changes(order.view)
-    texts, _ = order_texts(order.view, runtime.queries.pick_list.keys())
+    texts, _ = order_texts(order.view, runtime.queries.order_detail.keys())
     return {
         **asdict(order.summary),
         "holds": list(dict.fromkeys(order.summary.holds)),

@@ -12,12 +12,12 @@ import structlog
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres import replica
 from orderwright.infrastructure.postgres.database import Database, validate_dsn
-from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
     from orderwright.application.settings.startup_settings import Settings
+    from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 
 T = TypeVar("T")
 log = structlog.get_logger()
@@ -36,7 +36,7 @@ class ReplicaRouter:
         url = settings.replica_url
         self.replica = validate_dsn(url.get_secret_value(), "replica_url") if url else None
 
-    def query(self, query: Callable[[ReadModelQueries], T], *, models: Sequence[str], at_least: int = 0) -> T:
+    def query(self, query: Callable[["ReadModelQueries"], T], *, models: Sequence[str], at_least: int = 0) -> T:
         """Run `query` on the replica once `models` have reached position `at_least`, falling back to the primary.
 
         Raises `replica.Behind` if they do not reach it in time on the primary either.
@@ -55,12 +55,14 @@ class ReplicaRouter:
         """Return whether the replica is a standby and its lag in seconds, or None if there is no replica."""
         return None if self.replica is None else replica.state(self.replica)
 
-    def on_primary(self) -> ReadModelQueries:
+    def on_primary(self) -> "ReadModelQueries":
         """Return the query interface for the primary."""
         return self.queries(self._primary)
 
-    def queries(self, dsn: str) -> ReadModelQueries:
+    def queries(self, dsn: str) -> "ReadModelQueries":
         """Return the query interface for one server."""
+        from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
+
         with self._lock:
             if dsn not in self._queries:
                 writable = dsn != self.replica
@@ -70,7 +72,7 @@ class ReplicaRouter:
         return self._queries[dsn]
 
     def _query_replica(
-        self, dsn: str, query: Callable[[ReadModelQueries], T], models: Sequence[str], at_least: int
+        self, dsn: str, query: Callable[["ReadModelQueries"], T], models: Sequence[str], at_least: int
     ) -> T:
         wait_s, lag_s = self._settings.replica_wait_s, self._settings.replica_lag_s
         replica.require(dsn, lag_s=lag_s, models=models, at_least=at_least, wait_s=wait_s)
