@@ -7,7 +7,7 @@ SELECT n.notes::text FROM watch_notes n
 INSERT INTO watch_notes AS n (notes) VALUES (%(notes)s::jsonb)
 ON CONFLICT (only_one) DO UPDATE SET notes = excluded.notes, written_at = clock_timestamp()
 
--- Binary search for the last position before a time. Events have no time index, but positions increase with time.
+-- Binary search for the last position before a time. Positions increase with time, closely enough for a summary.
 -- name: position_before
 WITH RECURSIVE search (low, high) AS (
     SELECT 0::bigint, (SELECT coalesce(max(e.position), 0) + 1 FROM events e)

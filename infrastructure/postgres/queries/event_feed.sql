@@ -1,11 +1,13 @@
 -- Filtered reads of the event log, and the checkpoints of subscriptions.
 
+-- `IS TRUE` keeps the planner from using the time index, with which every page would read the whole period.
 -- name: read
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.meta::text, e.recorded_at
 FROM {source} AS e
 WHERE e.position > %(after)s AND e.position <= %(up_to)s
   AND (%(types)s::text[] IS NULL OR e.type = ANY (%(types)s::text[]))
-  AND e.recorded_at BETWEEN coalesce(%(since)s::timestamptz, '-infinity') AND coalesce(%(until)s::timestamptz, 'infinity')
+  AND (e.recorded_at BETWEEN coalesce(%(since)s::timestamptz, '-infinity')
+    AND coalesce(%(until)s::timestamptz, 'infinity')) IS TRUE
 ORDER BY e.position
 LIMIT %(limit)s
 
