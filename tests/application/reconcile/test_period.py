@@ -149,7 +149,9 @@ def test_the_short_run_finds_the_differences_of_its_period_and_invents_none(shop
         for _ in range(3):
             records.corrupt(random, since + timedelta(seconds=1), shop.store.now() + DAY)
         full, short = records.full(), records.short(since)
-        assert subjects(full) - subjects(older) <= subjects(short) <= subjects(full)
+        assert subjects(short) <= subjects(full)
+        # The repetition of an older unknown entry is `unknown here` in the short run, and `done twice` in the full run.
+        assert {subject for _, subject in subjects(full) - subjects(older)} <= {item.subject for item in short}
         assert older or short == full
         kinds |= {item.kind for item in short}
     assert kinds >= {"unknown here", "done twice", "allocation"}
