@@ -37,9 +37,14 @@ def parse_time(
 def parse_time_of_day(text: str, zone: tzinfo, *, field: str | None = None) -> datetime:
     """Parse like `parse_time`, but refuse a date without a time."""
     at = parse_time(text, zone, field=field)
-    if len(text.strip()) <= _MAX_DATE_LENGTH and not _AGE.fullmatch(text.strip()):
+    if len(text.strip()) <= _MAX_DATE_LENGTH and not is_age(text):
         raise CommandRefused(f"{text.strip()} needs a time of day, as in {text.strip()}T06:00", field=field)
     return at
+
+
+def is_age(text: str) -> bool:
+    """Return whether the text names a time relative to now, such as `2h`."""
+    return bool(_AGE.fullmatch(text.strip()))
 
 
 def parse_date(text: str, *, field: str | None = None) -> date:

@@ -17,7 +17,6 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.steps.context import by_sku
 from orderwright.domain.stock_count import Comparison, compare
 from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
-from orderwright.domain.values import common_units
 
 MAX_AGE = timedelta(days=31)
 MAX_CLOCK_SKEW = timedelta(minutes=1)
@@ -96,6 +95,14 @@ class CountHistory:
         store, oldest = context.store, context.now - MAX_AGE
         times = {count.stream(): count.at for count in counts if count.at and count.at >= oldest}
         self._recent = _by_stream(store.read(store.stock.versions_before(times)) if times else ())
+        released = {
+            count.stream(): (count.at or context.now) - MAX_AGE
+            for count in counts
+            if not count.packed_included
+            and context.stock.version(count.stream())
+            and (count.at or context.now) >= oldest
+        }
+        self._released = store.stock.released_parcels(released) if released else {}
         streams = {
             _parcel_stream(name): 0 for count in counts if not count.packed_included for name in self._parcels(count)
         }
@@ -145,10 +152,11 @@ class CountHistory:
         return [row for row in self._recent.get(count.stream(), ()) if row.version <= version]
 
     def _parcels(self, count: CountStock) -> set[str]:
-        """Return the parcels that have had units of the SKU at any time since the count."""
-        ended = stocks.StockShipped | stocks.AllocationReleased
-        since = {row.event.fulfillment_id for row in self._events(count) if isinstance(row.event, ended)}
-        return since.union(self._context.stock[count.stream()].allocations)
+        """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""
+        shipped = {
+            row.event.fulfillment_id for row in self._events(count) if isinstance(row.event, stocks.StockShipped)
+        }
+        return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
 
     def _parcel(self, name: str, at: datetime) -> fulfillments.Fulfillment:
         rows = self._parcel_events.get(_parcel_stream(name), ())
@@ -156,8 +164,7 @@ class CountHistory:
 
     def _packed_units(self, count: CountStock, at: datetime) -> int:
         parcels = [self._parcel(name, at) for name in self._parcels(count)]
-        waiting = [parcel for parcel in parcels if not (parcel.has_left() or parcel.stood_down)]
-        units = sum(by_sku(common_units(item.packed, item.units)).get(encode_id(count.sku), 0) for item in waiting)
+        units = sum(by_sku(parcel.packed).get(encode_id(count.sku), 0) for parcel in parcels if not parcel.has_left())
         if units and count.packed_included is None:
             raise CommandRefused(
                 f"{units} x {count.sku} were in packed parcels; say whether the count includes them",

@@ -253,6 +253,9 @@ class ChangeAddress(OrderCommand):
     def validate(self) -> dict[str, object]:
         return {"address": parse_ship_to(msgspec.json.encode(self.address)), "note": parse_note(self.note)}
 
+    def notice(self, after: OrderView) -> str:
+        return packing_notice(after, ())
+
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         person = with_address(view, self.address, context)
         if person is None:

@@ -1,5 +1,6 @@
 """Commands that record received stock or correct stock levels."""
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -103,10 +104,11 @@ class ReceiveStock(StockQuantityCommand):
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+        is_announced = bool(context.store.stock.streams_expecting(commands[0].delivery))  # a batch is one delivery
         return [
             StockPlan(
                 [(item.stream(), stocks.Receive(quantity=item.quantity, delivery=item.delivery, at=context.now))],
-                _unexpected_units(item, context),
+                _unexpected_units(item, context, is_announced=is_announced),
             )
             for item in commands
         ]
@@ -163,12 +165,21 @@ class AdjustStock(StockQuantityCommand):
         )
 
 
-def _unexpected_units(receipt: ReceiveStock, context: StockContext) -> str:
-    """Name a surplus, or another warehouse that expects the delivery instead."""
-    if incoming := context.stock[receipt.stream()].incoming.get(receipt.delivery):
-        if (surplus := receipt.quantity - incoming.outstanding) <= 0:
-            return ""
-        recount = f", so count it at {incoming.origin}" if incoming.origin else ""
-        return f"{surplus} x {receipt.sku} arrived beyond the expected units{recount}"
-    others = [name for name in context.warehouses if receipt.delivery in context.stock[receipt.stream(name)].incoming]
-    return f"{receipt.sku} of delivery {receipt.delivery} is still expected at {others[0]}" if others else ""
+def _unexpected_units(receipt: ReceiveStock, context: StockContext, *, is_announced: bool) -> str:
+    """Name a surplus, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
+    name, sku, awaited = receipt.delivery, receipt.sku, context.stock[receipt.stream()].incoming
+    if incoming := awaited.get(name):
+        surplus, recount = receipt.quantity - incoming.outstanding, f", so count it at {incoming.origin}"
+        notice = f"{surplus} x {sku} arrived beyond the expected units{recount if incoming.origin else ''}"
+        return notice if surplus > 0 else ""
+    if meant := [other for other in awaited if _spelling(other) == _spelling(name)]:
+        raise CommandRefused(f"{sku} is not expected in {name}; did you mean {meant[0]}?", field="delivery")
+    if others := [other for other in context.warehouses if name in context.stock[receipt.stream(other)].incoming]:
+        return f"{sku} of delivery {name} is still expected at {others[0]}"
+    if awaited:
+        return f"{sku} is still expected in delivery {', '.join(sorted(awaited)[:3])}, not in {name}"
+    return f"{sku} is not among the outstanding units of delivery {name}" if is_announced else ""
+
+
+def _spelling(delivery: str) -> str:
+    return re.sub(r"[\s_-]", "", delivery.casefold())

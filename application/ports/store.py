@@ -229,6 +229,10 @@ class StockStore(Protocol):
         """Return the version that each stream had just before the given time."""
         ...
 
+    def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:
+        """Return the fulfillment IDs that have released units in each stream since the given time, if there are any."""
+        ...
+
     def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
         """Return the units received per (stream, delivery ID). Those never expected or received are omitted."""
         ...

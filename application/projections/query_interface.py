@@ -43,7 +43,7 @@ class StockRow:
     """One SKU at one warehouse.
 
     `transferred` is the net number of units that came from other warehouses. `in_transit` is the part of `incoming`
-    that another warehouse has sent. `known` is false if the SKU was never received, adjusted, counted or expected here.
+    that another warehouse has sent. `known` is false if the SKU was never received, adjusted or expected here.
     """
 
     warehouse: str

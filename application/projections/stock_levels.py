@@ -109,7 +109,7 @@ def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
             level.received += moved.get("received", 0)
             level.adjusted += moved.get("adjusted", 0)
             level.transferred += moved.get("transferred", 0)
-            level.known = True
+            level.known |= not isinstance(event, stock.StockCounted)  # a count that finds units also adjusts
         case _:
             raise Poison(f"{envelope.stream}: {type(envelope.event).__name__} is not a stock event")
 

@@ -35,7 +35,7 @@ class StockQuery:
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
     def is_unknown(self, sku: str) -> bool:
-        """Return whether orders have asked for a SKU that no warehouse has received, counted or expected."""
+        """Return whether orders have asked for a SKU that no warehouse has received or expected."""
         rows = self.levels(sku=sku)
         return bool(rows) and not any(row.known for row in rows)
 

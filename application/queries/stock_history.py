@@ -13,7 +13,7 @@ from orderwright.application.queries.point_in_time import (
     read_history,
 )
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock import BookingEvent, Ledger, StockEvent, movements
+from orderwright.domain.stock import BookingEvent, Ledger, StockCounted, StockEvent, movements
 from orderwright.domain.streams import warehouse_and_sku
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ def stock_as_of(
         if recorded.version == ledgers[key].version + 1:
             ledgers[key].apply(recorded.event)
             updated[key] = recorded.recorded_at
-            if isinstance(recorded.event, BookingEvent):
+            if isinstance(recorded.event, BookingEvent) and not isinstance(recorded.event, StockCounted):
                 booked.add(key)
             totals[key].update(movements(recorded.event))
     for key in sorted(updated):

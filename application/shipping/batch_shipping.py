@@ -214,7 +214,7 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
     if not reason and not parcel.picking:
         reason = "it is not on the pick list"
     if not reason and parcel.needs_repacking():
-        reason = "its contents changed after it was packed"
+        reason = "its contents or its label changed after it was packed"
     if reason:
         raise CommandRefused(f"{reason}; if it has already left, run: {single}")
     return True

@@ -23,7 +23,7 @@ from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
-from orderwright.domain.process.goods_checks import questioned_units
+from orderwright.domain.process.goods_checks import questioned_units, shipping_notice
 from orderwright.domain.process.steps import departures, picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_order, parcel_stock
 from orderwright.domain.process.surplus import owed_surplus, unbilled_surplus
@@ -153,6 +153,10 @@ class ShipParcel(WarehouseReport):
             units=with_skus(change.before, by_line(change.after.fulfillments[number].shipped_units())),
             unbilled=number in unbilled_surplus(change.after),
         )
+
+    def notice(self, after: OrderView) -> str:
+        left = [(at, n) for n, parcel in after.fulfillments.items() if (at := parcel.as_shipped().left_at)]
+        return "" if self.correct or not left else shipping_notice(after, self.parcel or max(left)[1])
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if not any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records):

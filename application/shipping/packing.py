@@ -136,7 +136,7 @@ def require_unchanged(view: OrderView, number: int, revision: str) -> None:
     """Raise `CommandRefused` unless the parcel is packed, may leave, and is still as the packer saw it."""
     if reason := reason_not_to_pack(view, number):
         raise CommandRefused(reason)
-    if not is_packed(view, number):
-        raise CommandRefused("the parcel is not packed with its current contents")
     if revision != parcel_revision(view, number):
         raise CommandRefused("the parcel's label, address or contents have changed; do not use the earlier label")
+    if not is_packed(view, number):
+        raise CommandRefused("the parcel is not packed with its current contents")

@@ -82,6 +82,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     - `accepted`: the parcel's units left anyway and were accepted as its shipment.
     - `checks`: all requested checks. The first `confirmed` of them no longer question the contents. The first
       `repacked` were requested before staff last packed or unpacked the parcel.
+    - `packed_for`: the values of `labels` and `address` when staff last packed the parcel.
     - `corrected`: an operator corrected the delivery outcome.
     """
 
@@ -135,6 +136,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     checks: tuple[CheckRequested, ...] = ()
     confirmed: int = 0
     repacked: int = 0
+    packed_for: tuple[int, int] = (0, 0)
     corrected: bool = False
 
     def is_pickup(self) -> bool:
@@ -225,7 +227,11 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     def needs_repacking(self) -> bool:
         """Return whether the parcel changed or was cancelled after it was packed, and is still in the warehouse."""
         is_wrong = self.packed and (self.stood_down or by_line(self.packed) != by_line(self.units))
-        return bool(is_wrong) and not self.has_left()
+        return bool(is_wrong or self.has_old_label()) and not self.has_left()
+
+    def has_old_label(self) -> bool:
+        """Return whether the label or the address was replaced after the parcel was packed."""
+        return bool(self.packed) and self.packed_for != (self.labels, self.address)
 
     def under_way(self) -> bool:
         """Return whether the parcel is in transit."""
@@ -282,7 +288,12 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case PickAccepted(reference=reference, at=at):
             return replace(fulfillment, open=None, picking=True, picking_since=at, pick=reference)
         case ParcelPacked(units=units):
-            return replace(fulfillment, packed=units, repacked=len(fulfillment.checks))
+            return replace(
+                fulfillment,
+                packed=units,
+                packed_for=(fulfillment.labels, fulfillment.address),
+                repacked=len(fulfillment.checks),
+            )
         case ParcelUnpacked():
             return replace(fulfillment, packed=(), repacked=len(fulfillment.checks))
         case ReadyForPickup(due=due):

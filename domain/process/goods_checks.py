@@ -10,7 +10,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.values import Units, add_units, common_units, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
 CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
 """The checks that a report of the shipped units answers."""
@@ -58,6 +58,16 @@ def is_packed(view: OrderView, number: int) -> bool:
     """Return whether the parcel's box is known to contain exactly its current contents."""
     parcel = view.fulfillments[number]
     return bool(parcel.packed) and not (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES))
+
+
+def shipping_notice(view: OrderView, number: int) -> str:
+    """Say what contradicts a shipment that has just been reported."""
+    parcel, notices = view.fulfillments[number], []
+    if parcel.packed and by_line(parcel.packed) != by_line(parcel.shipped_units()):
+        notices.append(f"parcel {number} was last packed with other units: {format_units(parcel.packed)}")
+    elif parcel.has_old_label():
+        notices.append(f"the label or address of parcel {number} was replaced after it was packed")
+    return "; ".join([*notices, "the order is on hold"] if view.order.holds else notices)
 
 
 def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
@@ -180,15 +190,15 @@ def explain_repacking(view: OrderView, number: int) -> tuple[str, str, str]:
     unpack = f"orderwright parcels unpack {shell_quote_id(view.order_id)} --parcel {number}"
     if parcel.stood_down:
         problem = f"Parcel {number} is packed with {format_units(parcel.packed)}, but was cancelled"
-        return problem, f"Unpack it, put the units back, and record that on the Pack page. {_REPACK_END}", unpack
+        return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", unpack
     surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
     steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
-    problem = f"Parcel {number} changed after it was packed: {' and '.join(steps)}"
+    problem = f"Parcel {number} changed after it was packed: {' and '.join(steps) or 'replace its label'}"
     return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", unpack
 
 
 _IF_IT_LEFT = "If it has left, report all units in it (orderwright parcels shipped --line)."
-_REPACK_END = f"Correct the stock if a count missed the units that you take out. {_IF_IT_LEFT}"
+_REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
 _SWAP_ACTION = (
     "Correct the contents, and the stock if a count missed the removed units. Then dismiss this item, or scan the "
     f"parcel on the Pack page. {_IF_IT_LEFT}"

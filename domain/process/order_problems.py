@@ -152,7 +152,7 @@ def unknown_sku_item(order_id: str, sku: str) -> Item:
         kind=Kind.UNKNOWN_SKU,
         key=f"sku-{sku}",
         tag="unknown SKU",
-        problem=f"The order waits for {decode_id(sku)}, which no warehouse has ever received, counted or expected",
+        problem=f"The order waits for {decode_id(sku)}, which no warehouse has ever received or expected",
         action="If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU.",
         command=f"orderwright orders edit {shell_quote_id(order_id)} --swap LINE:SKU",
     )

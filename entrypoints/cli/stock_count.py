@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
@@ -59,7 +60,7 @@ def count(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Set the stock on hand to a counted quantity, keeping the shipments and receipts since the count.
 
-    A file needs --at or --key, so that a rerun changes nothing. Its rows for the same SKU are summed, and a SKU that it
+    A file needs --key, or --at with a date, so that a rerun changes nothing. Its rows for the same SKU are summed, and a SKU that it
     does not list keeps its stock. The command names each SKU that it skips, and then exits with code 4.
     """
     from orderwright.application.commands.count_batches import CountRun
@@ -70,10 +71,12 @@ def count(  # noqa: PLR0913 - one parameter per option
     counted_at = None if at is None else _time(cli, at)
     if file is None:
         rows = [stock_input.single_row(warehouse, sku, quantity)]
-    elif key or at or dry_run:
+    elif key or dry_run or (at and not is_age(at)):
         rows = _read(cli, StockTable(file, "on_hand", warehouse=warehouse or ""), sku, quantity)
     else:
-        raise Usage("--file needs --at with the time of the count, or an idempotency --key such as count-2026-11-23")
+        raise Usage(
+            "--file needs --at with the date and time of the count, or an idempotency --key such as count-2026-11-23"
+        )
     included = None if packed is None else packed is Packed.INCLUDED
     # A preview of one SKU shows its effect even if the change needs confirmation.
     create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (dry_run and not file))
@@ -98,8 +101,6 @@ def _require_confirmation(cli: Cli, doubt: str, *, dry_run: bool) -> None:
 
 
 def _time(cli: Cli, text: str) -> datetime:
-    from orderwright.application.time_input import parse_time_of_day
-
     try:
         return parse_time_of_day(text, cli.settings.zone, field="--at")
     except CommandRefused as error:

@@ -64,6 +64,9 @@ class PostgresStock:
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         return dict(self._look_up("versions_before", times.items()))
 
+    def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:
+        return dict(self._look_up("released_parcels", self.versions_before(times).items()))
+
     def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
         return {(stream, delivery): units for stream, delivery, units in self._look_up("received", deliveries)}
 

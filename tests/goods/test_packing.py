@@ -93,6 +93,24 @@ def test_an_edited_parcel_is_listed_until_it_is_repacked(shop):
     assert problems(shop) == []
 
 
+def test_a_packed_parcel_with_a_new_address_needs_its_new_label(shop):
+    shop.do(PACK)
+    address = c.Address(name="Test Customer", street="2 Test Street", city="Leeds", country="GB")
+    assert "already packed" in shop.do(c.ChangeAddress("o1", address=address)).notice
+    assert problems(shop) == ["Parcel 1 changed after it was packed: replace its label"]
+    assert "replaced after it was packed" in shop.do(c.ShipParcel("o1"), dry_run=True).notice
+    shop.do(PACK)
+    assert (shop.do(c.ShipParcel("o1")).notice, problems(shop)) == ("", [])
+
+
+def test_the_preview_of_a_shipment_names_other_packed_units_and_a_hold(shop):
+    shop.do(PACK)
+    swap(shop, 2, "jug")
+    shop.do(c.HoldOrder("o1"))
+    notice = shop.do(c.ShipParcel("o1"), dry_run=True).notice
+    assert notice == "parcel 1 was last packed with other units: 3 x cup, 1 x pot; the order is on hold"
+
+
 def test_a_cancelled_parcel_is_listed_until_it_is_unpacked(shop):
     shop.do(PACK)
     assert "parcel 1 is already packed" in shop.do(c.CancelOrder("o1"), dry_run=True).notice

@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.domain.stock import Stock, StockEvent, StockExpected, StockReceived, movements
+from orderwright.domain.stock import AllocationReleased, Stock, StockEvent, StockExpected, StockReceived, movements
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.infrastructure.serialization import stock_snapshot
 
@@ -59,6 +59,13 @@ class MemoryStock:
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         versions = dict.fromkeys(times, 0)
         return versions | {r.stream: r.version for r in self._read(versions) if r.recorded_at < times[r.stream]}
+
+    def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:
+        parcels: dict[str, list[str]] = {}
+        for row in self._read(self.versions_before(times)):
+            if isinstance(row.event, AllocationReleased):
+                parcels.setdefault(row.stream, []).append(row.event.fulfillment_id)
+        return parcels
 
     def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
         units, wanted = Counter[tuple[str, str]](), set(deliveries)

@@ -59,6 +59,14 @@ SELECT s.stream, coalesce((
     SELECT e.version FROM events e WHERE e.stream = s.stream AND e.recorded_at < s.at ORDER BY e.version DESC LIMIT 1), 0)
 FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)
 
+-- name: released_parcels
+SELECT s.stream, r.parcels
+FROM unnest(%(streams)b::text[], %(values)b::integer[]) AS s(stream, after)
+CROSS JOIN LATERAL (
+    SELECT array_agg(e.data ->> 'fulfillment_id') AS parcels FROM events e
+    WHERE e.stream = s.stream AND e.version > s.after AND e.type = 'AllocationReleased') AS r
+WHERE r.parcels IS NOT NULL
+
 -- name: received
 SELECT s.stream, s.delivery, r.units
 FROM unnest(%(streams)b::text[], %(values)b::text[]) AS s(stream, delivery)

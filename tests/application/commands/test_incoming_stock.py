@@ -52,6 +52,15 @@ def test_a_delivery_that_is_announced_after_a_receipt_expects_only_the_rest(shop
     assert str(expect(shop, 0, None).effect) == "expect no more cup at north in delivery po"
 
 
+def test_a_receipt_says_what_was_expected_instead(shop):
+    expect(shop, 10)
+    with pytest.raises(CommandRefused, match="did you mean po"):
+        do(shop, c.ReceiveStock("north", "cup", 4, delivery="PO"))
+    assert "still expected in delivery po" in do(shop, c.ReceiveStock("north", "cup", 4, delivery="truck")).notice
+    assert "not among the outstanding units" in do(shop, c.ReceiveStock("north", "cupp", 4, delivery="po")).notice
+    assert "overdue" in expect(shop, 10, DAY - timedelta(days=30)).notice
+
+
 def test_expected_units_are_not_allocated(shop):
     expect(shop, 10)
     shop.place("o1")

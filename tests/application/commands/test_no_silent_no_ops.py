@@ -33,6 +33,7 @@ LID = c.NewLine(sku="lid", quantity=1, amount=700)
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
 INTERNAL = {
     "StockBatch": "It has no data besides its commands, which are checked separately.",
+    "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
     "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",

@@ -8,7 +8,9 @@ from threading import Barrier
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.stock import AllocationReleased
 from tests.returns.shop import ReturnsShop
 
 
@@ -58,6 +60,25 @@ def test_packed_parcels_count_once_and_raise_no_check(stocked, packed_included, 
         count(stocked, counted)
     count(stocked, counted, packed_included=packed_included)
     assert (stocked.stock().on_hand, stocked.items()) == (14, [])
+
+
+@pytest.mark.parametrize("lines", [None, {1: 1}])
+def test_cancelled_units_count_as_packed_until_they_are_unpacked(stocked, lines):
+    stocked.submit()
+    stocked.do(c.PackParcel("o1", lines={1: 3, 2: 1}))
+    stocked.do(c.CancelOrder("o1", lines=lines))
+    at = now(stocked)
+    stocked.do(c.UnpackParcel("o1", parcel=1))
+    assert count(stocked, 12, at=at, packed_included=False).effect.stock == ()
+    assert count(stocked, 15, packed_included=False).effect.stock == ()
+
+
+def test_postgresql_finds_the_parcels_that_released_units(shop):
+    stream, start = "stock-north+cup", shop.store.now() - timedelta(minutes=1)
+    events = [(stream, AllocationReleased(fulfillment_id="o1+1", quantity=0))]
+    shop.store.append([AppendRequest(lock=stream, expected={stream: 0}, events=events, meta=Meta(command_id="r"))])
+    assert shop.store.stock.released_parcels({stream: start, "stock-north+pot": start}) == {stream: ["o1+1"]}
+    assert shop.store.stock.released_parcels({stream: start + timedelta(hours=1)}) == {}
 
 
 @pytest.mark.parametrize(("packed_included", "checks"), [(True, 0), (False, 1), (None, 1)])

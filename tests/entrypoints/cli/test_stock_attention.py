@@ -41,7 +41,7 @@ def settle(operator):
         "orders cancel o1 --reason other",
         "stock receive south p,t 1 --delivery d1",
         f"stock expect north p,t 1 --delivery po --date {TODAY + timedelta(days=2)}",
-        "stock count north p,t 0",
+        "stock count north p,t 1",
         "attention dismiss o1 sku-p%2Ct --reason new",
     ],
 )

@@ -37,7 +37,7 @@ def levels(stock, column="on_hand", warehouse="MAIN"):
 
 def test_a_count_file_changes_only_its_skus_and_can_be_repeated(stock):
     text = "Stock take\r\nLocation;Item No;Counted\r\nA1;A;30\r\nA2;A;18\r\nB1;B;5000\r\nD1;D;7\r\n;Total;5055\r\n"
-    assert "needs --at" in stock("count MAIN", text, code=2)
+    assert "needs --at" in stock("count MAIN --at 10m", text, code=2)
     assert "2 of 3 SKUs changed" in stock("count MAIN --dry-run", text, code=4)
     assert levels(stock) == {"A": 50, "B": 50, "C": 50}
     output = stock("count MAIN --key night-1", text, code=4)
@@ -52,7 +52,7 @@ def test_a_count_file_changes_only_its_skus_and_can_be_repeated(stock):
 
 def test_an_export_of_zeros_changes_nothing(stock):
     stock("count MAIN A 15 --yes")
-    assert "write off 65 of the 65" in stock("count --at 0s", "warehouse,sku,on hand\nMAIN,A,0\nMAIN,B,0\n", code=3)
+    assert "write off 65 of the 65" in stock("count --key k", "warehouse,sku,on hand\nMAIN,A,0\nMAIN,B,0\n", code=3)
     assert "needs a time of day" in stock(f"count MAIN A 1 --at {YEAR - 1}-01-01", code=2)
     assert "not in the `warehouses` setting" in stock("count YORK A 1", code=3)
     assert levels(stock) == {"A": 15, "B": 50, "C": 50}

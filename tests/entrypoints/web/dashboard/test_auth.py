@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from typer.testing import CliRunner, Result
@@ -25,7 +26,8 @@ def _keep_logging_config(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
-    return CliRunner().invoke(app, ["users", *arguments], input=f"{password}\n", env=environment)
+    with patch("orderwright.application.diagnostics.logs.configure"):  # or later tests would log to a closed stream
+        return CliRunner().invoke(app, ["users", *arguments], input=f"{password}\n", env=environment)
 
 
 def add_users(database: str, *roles: Role) -> None:

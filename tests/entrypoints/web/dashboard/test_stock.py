@@ -77,7 +77,7 @@ def test_a_count_asks_about_packed_parcels_and_adds_their_units(shop, staff):
     shop.handler.execute(PackParcel("o1", lines={1: 3, 2: 1}), actor="test")
     undecided = count(staff, quantity="47")
     assert "3 x cup were in packed parcels; say whether" in text(undecided)
-    assert "stays at 50 (with 3 in packed parcels)" in text(staff.confirm(undecided, packed_included="no"))
+    assert "stays at 50 (3 more in packed parcels)" in text(staff.confirm(undecided, packed_included="no"))
     assert "changes from 50 to 47" in text(staff.confirm(undecided, packed_included="yes"))
 
 
