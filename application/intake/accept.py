@@ -21,6 +21,7 @@ from time import monotonic
 import structlog
 from msgspec.structs import replace
 
+from orderwright.application.concurrency.call_batching import CallBatcher
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.trace_context import current_traceparent, parse_traceparent
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, placement_command_id
@@ -45,6 +46,7 @@ TraceSubmissions = Callable[[Mapping[str, str]], AbstractContextManager[Mapping[
 """Wraps an append. It receives each submitter's `traceparent` by order ID and yields the values to store."""
 
 COOLDOWN_S = 5.0
+MAX_SHARED_LINES = 100  # a larger order would delay the others in its commit
 KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
 
@@ -120,20 +122,27 @@ class Intake:
         self._trace = trace
         self._clock = clock
         self._cooldown_until = float("-inf")
+        self._accept_with_others = CallBatcher(self._accept_pairs)
 
     def accept(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object] | None = None) -> list[Outcome]:
         """Return one outcome per submission, in order. Safe to retry after `StoreUnavailable` or `IntakeClosed`.
 
         `traceparents` has one unvalidated header value per submission, and defaults to the caller's current trace.
+        Without it, the single orders of concurrent callers share one commit.
         """
+        if traceparents is None:
+            if len(batch) == 1 and len(batch[0].lines) <= MAX_SHARED_LINES:
+                return [self._accept_with_others((batch[0], current_traceparent()))]
+            traceparents = [current_traceparent()] * len(batch)
         if not self._is_open():
             raise IntakeClosed
-        if traceparents is None:
-            traceparents = [current_traceparent()] * len(batch)
         outcomes = self._accept_or_reject(batch, traceparents)
         if self._unused_keys:
             self._remove_unused_keys(batch, outcomes)
         return outcomes
+
+    def _accept_pairs(self, pairs: Sequence[tuple[OrderSubmission, object]]) -> list[Outcome]:
+        return self.accept([order for order, _ in pairs], [traceparent for _, traceparent in pairs])
 
     def _accept_or_reject(self, batch: Sequence[OrderSubmission], traceparents: Sequence[object]) -> list[Outcome]:
         try:

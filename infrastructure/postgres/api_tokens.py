@@ -6,11 +6,12 @@ PostgreSQL stores only a token's SHA-256 hash. A slow password hash such as bcry
 
 import re
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from hashlib import sha256
 from typing import NamedTuple
 
+from orderwright.application.concurrency.call_batching import CallBatcher
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.queries import load
@@ -34,6 +35,7 @@ class ApiTokens:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        self._find = CallBatcher(self._find_all)
 
     def create(self, name: str, scopes: Iterable[str], *, actor: str) -> str:
         """Create a token and return its secret. Raises `CommandRefused` if the name was ever used."""
@@ -59,11 +61,13 @@ class ApiTokens:
 
     def authenticate(self, secret: str) -> ApiToken | None:
         """Return the active token with this secret, if there is one, and record its use."""
-        if not _SECRET.fullmatch(secret):
-            return None
+        return self._find(_hash(secret)) if _SECRET.fullmatch(secret) else None
+
+    def _find_all(self, hashes: Sequence[bytes]) -> list[ApiToken | None]:
+        """Look up each distinct token once. A cache would accept a token after its revocation."""
         with self._database.connection() as connection:
-            row = connection.execute(_SQL["authenticate"], {"sha256": _hash(secret)}).fetchone()
-        return ApiToken(*row) if row else None
+            rows = {key: connection.execute(_SQL["authenticate"], {"sha256": key}).fetchone() for key in set(hashes)}
+        return [ApiToken(*row) if (row := rows[key]) else None for key in hashes]
 
 
 def _hash(secret: str) -> bytes:

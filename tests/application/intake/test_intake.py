@@ -1,7 +1,11 @@
 """Test that each order is accepted exactly once despite duplicates, lost responses and outages."""
 
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+
 import pytest
 
+from orderwright.application.concurrency import call_batching
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Outcome, Refused
 from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailable
@@ -10,6 +14,7 @@ from orderwright.domain.process import OrderView, Policy, extend, order_stream, 
 from orderwright.domain.process.jobs import Step
 from tests.application.intake.fakes import NOW, FakeWakeUps, FaultyStore, fail_once, ignore, new_intake, order
 from tests.corpus import ACCEPTED
+from tests.waiting import await_that
 
 
 def expect_rejection(outcome: Outcome) -> Refused:
@@ -34,6 +39,22 @@ def test_batch_uses_one_append_and_one_wake_up_call() -> None:
     outcomes = new_intake(store, wake_ups).accept([order(f"A{number}") for number in range(50)])
     assert outcomes == [Accepted(order_id=f"A{number}") for number in range(50)]
     assert (store.appends, wake_ups.calls) == (1, 1)
+
+
+def test_concurrent_single_orders_share_an_append_and_keep_their_own_outcomes(monkeypatch) -> None:
+    monkeypatch.setattr(call_batching, "MAX_WAIT_S", 60)
+    store, release = FaultyStore(), Event()
+    intake = Intake(store, ignore, before_storing=lambda: release.wait(20))
+    others = [order("B"), order("B"), order("A", note="other content"), order("C")]
+    with ThreadPoolExecutor(5) as threads:
+        calls = [threads.submit(intake.accept, [order("A")])]
+        await_that(lambda: intake._accept_with_others._running)
+        calls += [threads.submit(intake.accept, [other]) for other in others]
+        await_that(lambda: len(intake._accept_with_others._waiting) == len(others))
+        release.set()
+    kinds = [type(call.result()[0]) for call in calls]
+    assert (kinds[0], set(kinds[1:3]), kinds[3:]) == (Accepted, {Accepted, AlreadyKnown}, [Refused, Accepted])
+    assert (store.appends, sorted(store.orders())) == (2, ["A", "B", "C"])
 
 
 def test_resubmission_is_idempotent() -> None:

@@ -2,6 +2,11 @@
 
 import json
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from functools import partial
+from http.client import HTTPConnection, HTTPException
+from uuid import uuid4
 
 import psycopg
 from psycopg.conninfo import make_conninfo
@@ -48,6 +53,39 @@ def clients_die(run: Run) -> None:
         run.shop.history.record(orders, "unknown")
         run.submit_orders(orders)
     run.await_closed(1)
+
+
+@row("F93e", "the API is killed before and after a commit that several requests share", group=GROUP)
+def api_dies(run: Run) -> None:
+    command_line, port_file = run.shop.command_line, run.shop.folder / "F93e.port"
+    token = command_line.call("tokens", "create", f"checkout-{uuid4().hex[:8]}", "--scope", "submit").out.strip()
+    for point in ("before_accept", "after_store_append", "after_accept_before_announce"):
+        orders, arguments = run.new_orders(40), ("web", "--serve=api", "--port=0", f"--port-file={port_file}")
+        port_file.unlink(missing_ok=True)
+        api = command_line.start(*arguments, **run.fail_points(f"before_store_append:sleep(0.1),{point}:kill@3"))
+        try:
+            await_that(port_file.exists, within_s=60)
+            with ThreadPoolExecutor(8) as clients:
+                statuses = list(clients.map(partial(post_order, int(port_file.read_text()), token), orders))
+            assert api.wait(60) == -9
+        finally:
+            api.kill()
+        acknowledged = [order for order, status in zip(orders, statuses, strict=True) if status == 201]
+        unknown = [order for order in orders if order not in acknowledged]
+        assert set(statuses) == {201, None}, statuses
+        run.shop.history.record(acknowledged, "acknowledged")  # never sent again, so the checker finds a lost one
+        run.shop.history.record(unknown, "unknown")
+        run.submit_orders(unknown)
+    run.await_closed(1)
+
+
+def post_order(port: int, token: str, order: Order) -> int | None:
+    """Return the response's status, or None if the connection broke."""
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    with closing(HTTPConnection("127.0.0.1", port, timeout=60)) as connection, suppress(ConnectionError, HTTPException):
+        connection.request("POST", "/api/v1/orders", json.dumps(order), headers)
+        return connection.getresponse().status
+    return None
 
 
 def publish(run: Run, orders: Sequence[Order]) -> None:
