@@ -1,7 +1,8 @@
 """The projector loop, which applies new events to the read models.
 
-After each batch of events, the loop sleeps for as long as the batch took. This pause limits the loop to half a CPU
-core. The loop skips the pause while it has a backlog of events. When no events arrive, it polls less often.
+After each batch of events, the loop pauses for a quarter of a second. A batch costs about 40 statements however small it
+is, and the pause lets most orders pass all their steps within one. The loop skips the pause while it has a backlog of
+events. When no events arrive, it sleeps until a writer notifies it.
 
 Each batch is one transaction. If the database connection breaks, the loop retries the batch and loses no data.
 
@@ -26,8 +27,7 @@ from orderwright.domain.errors import Transient
 
 log = structlog.get_logger()
 
-MIN_PAUSE_S = 0.01
-MAX_PAUSE_S = 0.25
+PAUSE_S = 0.25
 # Under heavy load, a longer pause merges several changes to an order into one row update.
 HEAVY_LOAD_EVENTS, HEAVY_LOAD_PAUSE_S = 1000, 1.0
 HEALTHY_AFTER_S = 2.0  # longer than the interval between database queries, even on standby
@@ -106,7 +106,6 @@ class Projector:
         self._stopping = False
         self._listener = listener or NullAppendListener()
         self._woken: SimpleQueue[None] = SimpleQueue()  # unlike `PollingLoop`, safe to use from a signal handler
-        self._pause_s = MIN_PAUSE_S
         self._backoff = Backoff()
         self._failed_at = float("-inf")
         self._heartbeat = heartbeat or NullHeartbeat()
@@ -139,7 +138,6 @@ class Projector:
 
     def _run_once(self) -> float:
         """Run one iteration. Return the number of seconds to sleep afterwards."""
-        started = time.monotonic()
         try:
             held = None if self._balancer is None else self._balancer.held()
             if held is not None and not held:
@@ -156,22 +154,18 @@ class Projector:
             self._backoff.reset()
         for stop in result.stopped:
             log.error("projection.stopped", projection=stop.name, position=stop.position, reason=stop.reason)
-        return self._next_pause_s(result, time.monotonic() - started)
+        return self._next_pause_s(result)
 
-    def _next_pause_s(self, result: IterationResult, elapsed_s: float) -> float:
+    def _next_pause_s(self, result: IterationResult) -> float:
         if result.more:
             return 0.0
-        if result.events:
-            self._pause_s = MIN_PAUSE_S
-            if result.events >= HEAVY_LOAD_EVENTS:
-                return HEAVY_LOAD_PAUSE_S
-            return min(max(MIN_PAUSE_S, elapsed_s), MAX_PAUSE_S)
-        self._pause_s = min(self._pause_s * 2, MAX_PAUSE_S)
-        return self._pause_s if self._pause_s < MAX_PAUSE_S or result.held_back else self._idle_pause_s()
+        if result.events >= HEAVY_LOAD_EVENTS:
+            return HEAVY_LOAD_PAUSE_S
+        return PAUSE_S if result.events or result.held_back else self._idle_pause_s()
 
     def _idle_pause_s(self) -> float:
         """Return how long to sleep after a period without events."""
-        return MAX_SLEEP_S if self._listener.can_sleep() else MAX_PAUSE_S
+        return MAX_SLEEP_S if self._listener.can_sleep() else PAUSE_S
 
     def _back_off(self, error: Transient) -> float:
         self._failed_at = time.monotonic()

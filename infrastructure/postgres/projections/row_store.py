@@ -16,6 +16,8 @@ from orderwright.infrastructure.postgres.database import Connection
 # A DO block, because a read-only transaction rejects CREATE ... IF NOT EXISTS even if the table exists.
 _STAGE = """DO $$ BEGIN IF to_regclass({staged_name}) IS NULL THEN
     CREATE TEMPORARY TABLE {staged} ON COMMIT DELETE ROWS AS SELECT {columns} FROM {table} WITH NO DATA;
+ELSE
+    DELETE FROM {staged}; -- the rows of an earlier batch in this transaction
 END IF; END $$"""
 _MERGE = "INSERT INTO {table} ({columns}) SELECT {columns} FROM {staged} ON CONFLICT ({key}) DO {on_conflict}"
 # LIMIT forces one index lookup per key, even if the table was empty when it was last analyzed.
@@ -56,12 +58,11 @@ class PostgresRowStore:
     def upsert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None:
         """Add rows or replace those with the same key."""
         self.stage(table)
-        self.execute(_statement("DELETE FROM {staged}", table))  # rows of an earlier batch in this transaction
         self._copy("COPY {staged} ({columns}) FROM STDIN (FORMAT binary)", table, rows)
         self.execute(_statement(_MERGE, table))
 
     def stage(self, table: Table) -> None:
-        """Create the staging table if it is missing, for example after a rollback to a savepoint."""
+        """Empty the staging table, or create it if it is missing, for example after a rollback to a savepoint."""
         self.execute(_statement(_STAGE, table))
 
     def _by_keys(self, statement: bytes, keys: Collection[Key]) -> Iterable[Sequence[Any]]:

@@ -21,7 +21,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.projections import AdvanceResult, PostgresProjector, Stopped, status, verify
 from orderwright.workers.projector import projector as module
-from orderwright.workers.projector.projector import MAX_PAUSE_S, MIN_PAUSE_S, Projector
+from orderwright.workers.projector.projector import PAUSE_S, Projector
 from tests.application.projections.histories import generate_history, store_events
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
@@ -64,38 +64,19 @@ def run(*rounds: AdvanceResult | StoreUnavailable) -> ScriptedProjections:
     return script
 
 
-def pause_after(projector: Projector, done: AdvanceResult, elapsed_s: float = 0.0) -> float:
-    return projector._next_pause_s(done, elapsed_s)
+def pause_after(projector: Projector, done: AdvanceResult) -> float:
+    return projector._next_pause_s(done)
 
 
-def test_no_pause_after_full_page() -> None:
-    assert pause_after(Projector(ScriptedProjections([])), AdvanceResult(events=100, more=True), elapsed_s=1.0) == 0
-
-
-def test_the_pause_after_work_is_as_long_as_the_work_within_bounds() -> None:
-    projector = Projector(ScriptedProjections([]))
-    pauses = [pause_after(projector, AdvanceResult(events=1), elapsed_s) for elapsed_s in (0.001, 0.1, 10.0)]
-    assert pauses == [MIN_PAUSE_S, 0.1, MAX_PAUSE_S]
-
-
-def test_the_pause_doubles_while_nothing_happens_and_starts_over_after_work() -> None:
-    projector = Projector(ScriptedProjections([]))
-    assert [pause_after(projector, AdvanceResult()) for _ in range(6)] == [0.02, 0.04, 0.08, 0.16, 0.25, 0.25]
-    pause_after(projector, AdvanceResult(events=1))
-    assert pause_after(projector, AdvanceResult()) == 0.02
+def test_the_projector_pauses_unless_a_page_was_full() -> None:
+    results = [AdvanceResult(events=100, more=True), AdvanceResult(events=1), AdvanceResult()]
+    assert [pause_after(Projector(ScriptedProjections([])), result) for result in results] == [0, PAUSE_S, PAUSE_S]
 
 
 def test_long_sleep_when_idle_and_no_events_are_pending() -> None:
     projector = Projector(ScriptedProjections([]), listener=SilentAppendListener())
-    assert [pause_after(projector, AdvanceResult()) for _ in range(6)] == [
-        0.02,
-        0.04,
-        0.08,
-        0.16,
-        MAX_SLEEP_S,
-        MAX_SLEEP_S,
-    ]
-    assert pause_after(projector, AdvanceResult(held_back=True)) == MAX_PAUSE_S
+    assert pause_after(projector, AdvanceResult()) == MAX_SLEEP_S
+    assert pause_after(projector, AdvanceResult(held_back=True)) == PAUSE_S
 
 
 def test_events_are_projected_without_append_notifications(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -177,7 +158,7 @@ def test_projector_releases_lost_lease_and_stands_by_without_one() -> None:
         ),
     )
     script.rounds, script.held = [AdvanceResult()], []
-    assert idle._run_once() == MAX_PAUSE_S
+    assert idle._run_once() == PAUSE_S
     assert script.held == []
 
 
