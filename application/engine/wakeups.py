@@ -71,7 +71,8 @@ class WakeUpSender:
 
     def __call__(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Buffer wake-ups. Never blocks or raises."""
-        wake_ups = list(pairs)
+        if not (wake_ups := list(pairs)):
+            return
         with self._changed:
             buffered = wake_ups[: self._capacity - len(self._buffer)]
             self._buffer.extend(buffered)

@@ -32,7 +32,7 @@ EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
 READ = """
     SELECT msg_id, read_ct, left(message::text, %s) FROM pgmq.read(%s::text, %s::integer, %s::integer) ORDER BY msg_id
 """
-SEND = """WITH sent AS (SELECT * FROM pgmq.send_batch(%s::text, %s::jsonb[]))
+SEND = """WITH sent AS (SELECT * FROM pgmq.send_batch(%s::text, %b::jsonb[]))
 SELECT count(*), pg_notify(%s, '') FROM sent"""
 # One call per ID: the array form needs PGMQ 1.8, and managed databases provide 1.4 and 1.5.
 SET_VISIBILITY = "SELECT count(*) FROM unnest(%s::bigint[]) AS held(id), pgmq.set_vt(%s::text, held.id, %s::integer)"

@@ -9,6 +9,7 @@ import msgspec
 from orderwright.application.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Recipe, Recipes
 from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("bundles")
@@ -22,7 +23,7 @@ class PostgresBundles:
         self._connection = connection
 
     def recipes(self, skus: Collection[str]) -> Recipes:
-        return self._read("recipes", {"skus": list(skus)}) if skus else {}
+        return self._read("recipes", {"skus": Texts(skus)}) if skus else {}
 
     def page(self, after: str = "", limit: int | None = None) -> Recipes:
         return self._read("page", {"after": after, "limit": limit})

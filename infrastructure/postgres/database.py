@@ -43,6 +43,7 @@ _SESSION = {
     "enable_bitmapscan": "off",
     "jit": "off",  # compiling takes longer than any order-processing statement
 }
+_MAX_KEPT_ROWS = 1_000
 _IDLE_CHECK_S = 10.0
 _CHECK_DEADLINE_S = 3.0
 _USE_DEADLINE_S = 35.0  # a little more than the server's own statement_timeout
@@ -129,6 +130,17 @@ def transaction(connection: Connection) -> Iterator[None]:
         if is_pooled(connection):
             connection.execute(_CONFIGURE_TRANSACTION, [list(_SESSION), list(_SESSION.values())])
         yield
+
+
+def fetch_all(connection: Connection, statement: bytes, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
+    """Run a statement that every order needs. It keeps its cursor, so that psycopg sets up its adapters only once."""
+    cursors = connection.__dict__.setdefault("cursors", {})
+    if statement not in cursors:
+        cursors[statement] = connection.cursor(binary=True)
+    rows: list[tuple[Any, ...]] = cursors[statement].execute(statement, arguments).fetchall()
+    if len(rows) > _MAX_KEPT_ROWS:  # a cursor holds its last result in memory
+        cursors.pop(statement).close()
+    return rows
 
 
 def same_database(first: str, second: str) -> bool | None:

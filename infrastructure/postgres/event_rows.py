@@ -26,6 +26,7 @@ _TEXT_OID = 25
 _INT4_SIZE = 4
 _HEADER = Struct(">5i")
 _LENGTH = Struct(">i")
+_EMPTY_INTEGER_ARRAY = _HEADER.pack(1, 0, _INT4_OID, 0, 1)
 _EMPTY_TEXT_ARRAY = _HEADER.pack(1, 0, _TEXT_OID, 0, 1)
 
 
@@ -47,6 +48,8 @@ class _IntegerArrayDumper(Dumper):
     oid = psycopg.adapters.types["int4"].array_oid
 
     def dump(self, obj: Integers) -> bytes:
+        if not obj:
+            return _EMPTY_INTEGER_ARRAY
         length_prefixed = [_INT4_SIZE] * (2 * len(obj))
         length_prefixed[1::2] = obj
         return pack(f">5i{len(length_prefixed)}i", 1, 0, _INT4_OID, len(obj), 1, *length_prefixed)
@@ -81,10 +84,8 @@ _COLUMNS = {
     "v": ("unit", "order", "step", "part", "ordinal"),
     "n": ("unit", "order"),
 }
-_ARRAY_TYPES: dict[str, type[list[Any]]] = {
-    **dict.fromkeys(("group", "unit", "expected", "version", "schema", "part", "ordinal"), Integers),
-    **dict.fromkeys(("meta", "stream", "type", "data", "order", "step", "state", "error", "park", "dependency"), Texts),
-}
+# All other columns are sent as text, in which "" stands for NULL, and the statement converts them.
+_INTEGER_COLUMNS = frozenset({"group", "unit", "expected", "version", "schema", "part", "ordinal", "keep", "carried"})
 
 
 class AppendCall:
@@ -105,7 +106,7 @@ class AppendCall:
             if request.carried and holder is None:
                 raise ValueError("`holder` is required when a request has `carried` jobs")
             if index in self._duplicates:
-                self._tables["u"].append((groups[index], None, "{}"))
+                self._tables["u"].append((groups[index], "", "{}"))
             else:
                 self._add(index, request, groups[index])
         # This call does not lock these orders in advance, so it sorts them to prevent deadlocks.
@@ -132,7 +133,7 @@ class AppendCall:
             rows = self._tables[name]
             values = zip(*rows, strict=True) if rows else repeat(())
             columns |= {
-                f"{name}_{column}": _ARRAY_TYPES.get(column, list)(column_values)
+                f"{name}_{column}": (Integers if column in _INTEGER_COLUMNS else Texts)(column_values)
                 for column, column_values in zip(fields, values, strict=False)
             }
         holder = self._owner
@@ -145,8 +146,8 @@ class AppendCall:
 
     def _add(self, index: int, request: AppendRequest, group: int) -> None:
         self._locks.add(request.lock)
-        command = None if request.settled else request.meta.command_id
-        if command is not None:
+        command = "" if request.settled else request.meta.command_id
+        if command:
             self._locks.add(f"command {command}")
         self._tables["u"].append((group, command, codec.encode_meta(request.meta).decode()))
         self._check_versions(index, request)
@@ -178,9 +179,9 @@ class AppendCall:
                     key.step,
                     key.part,
                     key.ordinal,
-                    job.epoch,
+                    str(job.epoch),
                     job.state,
-                    job.due_in.total_seconds(),
+                    str(job.due_in.total_seconds()),
                     job.keep_attempt and not job.parked_on,
                     job.error[:2000],
                     job.parked_on,
@@ -188,8 +189,8 @@ class AppendCall:
             )
         for desired in request.new_jobs:
             key = desired.key
-            carried = key in request.carried
-            self._tables["w"].append((index, *key, desired.due, carried, desired.dependency))
+            carried, due = key in request.carried, desired.due.isoformat() if desired.due else ""
+            self._tables["w"].append((index, *key, due, carried, desired.dependency))
         for key in request.dropped:
             self._tables["d"].append((index, *key))
         for key in request.revived:

@@ -18,6 +18,7 @@ from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.job_dependencies import JobFilter
 from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.infrastructure.postgres.database import Database, transaction
+from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
@@ -40,7 +41,7 @@ class PostgresJobQueue:
         self._liveness_locks: dict[int, LivenessLock] = {}
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
-        return self._claim("claim", {"orders": list(order_ids), **filter_arguments(steps), "holder": holder.id})
+        return self._claim("claim", {"orders": Texts(order_ids), **filter_arguments(steps), "holder": holder.id})
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         return self._claim_due(limit, steps, holder, timedelta(0))
@@ -198,7 +199,7 @@ class PostgresJobQueue:
 def filter_arguments(steps: Sequence[Step]) -> dict[str, Any]:
     """Return the query parameters that select the jobs of these steps, which may be a `JobFilter`."""
     selected = JobFilter.of(steps)
-    return {"steps": list(selected), "only": selected.only, "excluded": [str(name) for name in selected.excluded]}
+    return {"steps": Texts(selected), "only": selected.only, "excluded": Texts(selected.excluded)}
 
 
 def _stats(step: Step, rows: Sequence[tuple[Any, ...]]) -> StepQueueStats:

@@ -10,7 +10,8 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import KeyRow
 from orderwright.domain.process import order_stream
-from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.database import Connection, fetch_all
+from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("person_keys")
@@ -48,7 +49,7 @@ class PostgresPersonKeys:
     ) -> tuple[Mapping[bytes, KeyRow], set[str] | None]:
         if not self._reads_events:
             return self.find(lookups), None
-        streams = [order_stream(order_id) for order_id in order_ids]
+        streams = Texts(map(order_stream, order_ids))
         rows = self._rows("find_with_orders", {"lookups": list(lookups), "streams": streams})
         return {row.lookup: row for row in rows if row.master}, {row.owner for row in rows if not row.master}
 
@@ -137,7 +138,7 @@ class PostgresPersonKeys:
 
     def _rows(self, name: str, arguments: Mapping[str, Any]) -> list[KeyRow]:
         with self._connection() as connection:
-            rows = connection.execute(_SQL[name], arguments, binary=True).fetchall()
+            rows = fetch_all(connection, _SQL[name], arguments)
         return [
             KeyRow(
                 owner=owner, lookup=lookup or b"", wrapped=wrapped, master=master, name=name or "", emails=tuple(emails)

@@ -15,7 +15,8 @@ import structlog
 from psycopg import errors as pg
 
 from orderwright.domain.stock import Stock, StockEvent
-from orderwright.infrastructure.postgres.database import Connection, transaction
+from orderwright.infrastructure.postgres.database import Connection, fetch_all, transaction
+from orderwright.infrastructure.postgres.event_rows import Integers, Texts
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
 
@@ -43,9 +44,9 @@ class PostgresStock:
         self._query_snapshots("save_snapshots", {**columns, "format": stock_snapshot.FORMAT})
 
     def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
-        arguments = {"streams": list(after), "after": list(after.values()), "most": limit}
+        arguments = {"streams": Texts(after), "after": Integers(after.values()), "most": limit}
         with self._connection() as connection:
-            rows = connection.execute(_SQL["events"], arguments, binary=True).fetchall()
+            rows = fetch_all(connection, _SQL["events"], arguments)
         decode = codec.decode
         return {
             stream: [decode(name, schema, data) for _, name, schema, data in stream_rows]

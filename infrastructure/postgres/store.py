@@ -22,11 +22,12 @@ from orderwright.infrastructure.postgres.database import (
     Connection,
     Database,
     TransactionConflict,
+    fetch_all,
     transaction,
     with_timeout,
 )
 from orderwright.infrastructure.postgres.event_feed import PostgresEventFeed
-from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
+from orderwright.infrastructure.postgres.event_rows import AppendCall, Integers, Texts, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.order_versions import order_versions
 from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
@@ -106,7 +107,7 @@ class PostgresStore(PostgresJobQueue):
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
         with self._connection() as connection:
-            return decode_rows(connection.execute(_SQL["read_orders"], {"orders": list(set(order_ids))}, binary=True))
+            return decode_rows(fetch_all(connection, _SQL["read_orders"], {"orders": Texts(set(order_ids))}))
 
     def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
         with self._connection() as connection:
@@ -209,9 +210,7 @@ class PostgresStore(PostgresJobQueue):
 
     def _append(self, connection: Connection, call: AppendCall) -> Sequence[AppendResult]:
         rejected: dict[int, AppendResult] = {}
-        for index, outcome, stream, expected, current, at in connection.execute(
-            _SQL["append"], call.arguments(), binary=True
-        ):
+        for index, outcome, stream, expected, current, at in fetch_all(connection, _SQL["append"], call.arguments()):
             if index >= 0:
                 rejected[index] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
             else:
@@ -219,8 +218,8 @@ class PostgresStore(PostgresJobQueue):
         return call.results(rejected)
 
     def _read(self, connection: Connection, streams: Mapping[str, int]) -> list[RecordedEvent]:
-        arguments = {"streams": list(streams), "after": list(streams.values())}
-        return decode_rows(connection.execute(_SQL["read"], arguments, binary=True))
+        arguments = {"streams": Texts(streams), "after": Integers(streams.values())}
+        return decode_rows(fetch_all(connection, _SQL["read"], arguments))
 
 
 class PostgresTransaction:
@@ -233,8 +232,8 @@ class PostgresTransaction:
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
         versions = streams or {}
-        arguments = {"keys": list(keys), "streams": list(versions), "after": list(versions.values())}
-        return decode_rows(self.connection.execute(_SQL["lock"], arguments, binary=True))
+        arguments = {"keys": Texts(keys), "streams": Texts(versions), "after": Integers(versions.values())}
+        return decode_rows(fetch_all(self.connection, _SQL["lock"], arguments))
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
         """Read streams, including all events committed before the locks were granted."""
