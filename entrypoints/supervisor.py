@@ -1,4 +1,4 @@
-"""Start, restart and stop the child processes of `orderwright dev` and `orderwright demo`.
+"""Start, restart and stop the child processes of `orderwright dev`, `orderwright demo` and `web --workers`.
 
 Each child runs in its own Unix session, so Ctrl-C reaches only the parent process (the supervisor). The supervisor then
 stops the children one group at a time.
@@ -30,12 +30,13 @@ class Child:
     """The specification of a child process.
 
     `arguments` holds the arguments to `orderwright`, or a function that returns them at each start. Children with a
-    lower `stage` are stopped first.
+    lower `stage` are stopped first. `descriptors` are the file descriptors that the child inherits.
     """
 
     name: str
     arguments: Sequence[str] | Callable[[], Sequence[str]]
     stage: int = 0
+    descriptors: Sequence[int] = ()
 
 
 @dataclass(slots=True)
@@ -86,11 +87,14 @@ class Supervisor:
         with self._lock:
             return {name: running.process.pid for name, running in self._running.items()}
 
-    def close(self) -> bool:
-        """Stop all children, stage by stage. Return True if none had to be killed."""
+    def stop_restarting(self) -> None:
         self._closing.set()
         if self._monitor_thread.is_alive():
             self._monitor_thread.join(self._grace_s)
+
+    def close(self) -> bool:
+        """Stop all children, stage by stage. Return True if none had to be killed."""
+        self.stop_restarting()
         deadline = time.monotonic() + self._grace_s
         with self._lock:
             stages = sorted({running.child.stage for running in self._running.values()})
@@ -105,7 +109,13 @@ class Supervisor:
         command = [sys.executable, "-P", "-m", "orderwright", *arguments, "--with-parent"]
         with self._open_log(child) as out:
             return subprocess.Popen(
-                command, env=self.environment, stdin=subprocess.PIPE, stdout=out, stderr=out, start_new_session=True
+                command,
+                env=self.environment,
+                stdin=subprocess.PIPE,
+                stdout=out,
+                stderr=out,
+                start_new_session=True,
+                pass_fds=child.descriptors,
             )
 
     def _open_log(self, child: Child) -> IO[bytes]:

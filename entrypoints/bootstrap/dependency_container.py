@@ -66,13 +66,14 @@ class Runtime:
         """Register a callback to run on close."""
         self._exit_stack.callback(close)
 
-    def heartbeat(self, process_type: str) -> Heartbeat | NullHeartbeat:
+    def heartbeat(self, process_type: str, child: int = 0) -> Heartbeat | NullHeartbeat:
         """Create the process's heartbeat file for liveness checks. It is removed on close."""
         directory = self.settings.runtime_dir
         if directory is None:
             return NullHeartbeat()
         ready_s = WEB_READY_S if process_type == "web" else READY_S
-        heartbeat = Heartbeat(directory, process_type, live_s=self.settings.stuck_s, ready_s=ready_s)
+        name = f"{process_type}-{child}" if child else process_type
+        heartbeat = Heartbeat(directory, name, live_s=self.settings.stuck_s, ready_s=ready_s)
         self.on_close(heartbeat.close)
         return heartbeat
 

@@ -58,15 +58,21 @@ class BackgroundProcess(Protocol):
 
 
 def serve(
-    cli: Cli, name: str, create_process: "Callable[[Runtime, HeartbeatPort], BackgroundProcess]", *, with_parent: bool
+    cli: Cli,
+    name: str,
+    create_process: "Callable[[Runtime, HeartbeatPort], BackgroundProcess]",
+    *,
+    with_parent: bool,
+    child: int = 0,
 ) -> int:
-    """Run a background process until it stops, and return the exit code."""
+    """Run a background process until it stops, and return the exit code. A numbered `child` serves no metrics."""
     with stopping() as stopper:
         if with_parent:
             stop_with_parent()
         with cli.runtime() as runtime:
-            heartbeat = runtime.heartbeat(name)
-            process = create_process(runtime, runtime.monitoring.serve_metrics(canonical_name(name), heartbeat))
+            heartbeat = runtime.heartbeat(name, child)
+            monitored = heartbeat if child else runtime.monitoring.serve_metrics(canonical_name(name), heartbeat)
+            process = create_process(runtime, monitored)
             stopper.on_stop(heartbeat.drain)
             stopper.on_stop(process.stop)
             with exit_on_thread_error():

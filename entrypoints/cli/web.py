@@ -1,5 +1,7 @@
 """`orderwright web`: the HTTP server for the API, the admin dashboard, incoming webhooks and metrics."""
 
+import os
+import secrets
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -16,6 +18,7 @@ from orderwright.entrypoints.process_tuning import tune_gc
 if TYPE_CHECKING:
     from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
     from orderwright.entrypoints.bootstrap import Runtime
+    from orderwright.entrypoints.web.web_process import WebProcess
 
 
 EXPOSURE_WARNING = (
@@ -25,7 +28,7 @@ EXPOSURE_WARNING = (
 
 
 @command(app, "web", settings={"grace_s": WORKER_OPTIONS["grace_s"]})
-def web(
+def web(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     components: Annotated[
         str, typer.Option("--serve", help="what to serve, comma-separated: webhooks, dashboard, api, metrics")
@@ -41,11 +44,15 @@ def web(
         Path | None, typer.Option(help="file to which the server writes its port number after it starts")
     ] = None,
     *,
+    workers: Annotated[
+        int, typer.Option(min=1, max=64, help="number of server processes that share the port; each can use one core")
+    ] = 1,
+    child: Annotated[tuple[int, int] | None, typer.Option(hidden=True, help="its number and the socket")] = None,
     with_parent: WithParent = False,
 ) -> int:
     """Run the web server for the HTTP API, the admin dashboard, incoming webhooks or Prometheus metrics."""
     require_web_extra()
-    from orderwright.application.loopback import is_loopback
+    from orderwright.entrypoints.web.process_group import STARTUP_KEY_VARIABLE, WebProcessGroup
     from orderwright.entrypoints.web.server import Address
     from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, build_web_process
 
@@ -54,22 +61,38 @@ def web(
     if not requested or requested.keys() - available.keys():
         raise Usage(f"--serve {components!r}: expected a comma-separated list of {', '.join(available)}")
     names = [available[name] for name in requested]
-    address = Address(host=host, port=port, port_file=port_file)
+    address = (
+        Address(host=host, port=port, descriptor=child[1])
+        if child
+        else Address(host=host, port=port, port_file=port_file)
+    )
+    key = os.environ[STARTUP_KEY_VARIABLE] if child else secrets.token_urlsafe(16)
 
     def create_process(runtime: "Runtime", heartbeat: "HeartbeatPort") -> BackgroundProcess:
-        process = build_web_process(runtime, names, address, heartbeat=heartbeat)
-        for url in process.startup_links():
-            cli.echo(f"dashboard URL: {url}")
-            if not is_loopback(host):
-                cli.echo(EXPOSURE_WARNING)
+        process = build_web_process(runtime, names, address, heartbeat=heartbeat, startup_key=key)
         if "api" in names:
             tune_gc()  # for large batches of orders
-            cli.echo(f"HTTP API: /api/v1 on port {process.port}; create a token with `orderwright tokens create`")
-            if not is_loopback(host):
-                cli.echo("warning: API tokens are sent unencrypted unless a reverse proxy provides TLS")
-        return process
+        if child:
+            return process
+        _print_addresses(cli, process, host, has_api="api" in names)
+        if workers == 1:
+            return process
+        return WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
 
-    return serve(cli, "web", create_process, with_parent=with_parent)
+    return serve(cli, "web", create_process, with_parent=with_parent, child=child[0] if child else 0)
+
+
+def _print_addresses(cli: Cli, process: "WebProcess", host: str, *, has_api: bool) -> None:
+    from orderwright.application.loopback import is_loopback
+
+    for url in process.startup_links():
+        cli.echo(f"dashboard URL: {url}")
+        if not is_loopback(host):
+            cli.echo(EXPOSURE_WARNING)
+    if has_api:
+        cli.echo(f"HTTP API: /api/v1 on port {process.port}; create a token with `orderwright tokens create`")
+        if not is_loopback(host):
+            cli.echo("warning: API tokens are sent unencrypted unless a reverse proxy provides TLS")
 
 
 def has_web_extra() -> bool:

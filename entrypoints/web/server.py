@@ -10,9 +10,11 @@ send a request. At shutdown, it waits for running requests to finish.
 
 import json
 import logging
+import os
+import socket
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,7 +26,7 @@ import structlog
 from waitress import wasyncore
 from waitress.channel import HTTPChannel
 from waitress.server import TcpWSGIServer
-from waitress.task import ErrorTask
+from waitress.task import ErrorTask, ThreadedTaskDispatcher
 
 from orderwright.application.api.error_responses import MEDIA_TYPE, to_problem
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
@@ -40,6 +42,9 @@ MAX_BODY_BYTES = 1_000_000
 MAX_HEADER_BYTES = 16_384
 MAX_CONNECTIONS = 200
 THREADS = 8
+BATCHED_THREADS = 32
+"""Further threads for small requests that share a database commit. They mostly wait, and more of them fill a larger batch."""
+MAX_BATCHED_BODY_BYTES = 65_536
 MAX_QUEUED = 128  # well below MAX_CONNECTIONS, so that there is always a connection without a request to close
 QUEUE_TIMEOUT_S = 10.0
 STALL_TIMEOUT_S = 3.0
@@ -57,11 +62,15 @@ _NO_DATABASE = StoreUnavailable("the database is unavailable or overloaded; try 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Address:
-    """The address to listen on. Port 0 selects a free port. The port is written to `port_file`, if given."""
+    """The address to listen on. Port 0 selects a free port. The port is written to `port_file`, if given.
+
+    `descriptor` is a socket that another process has already bound to this address.
+    """
 
     host: str = "127.0.0.1"
     port: int = 0
     port_file: Path | None = None
+    descriptor: int | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,11 +101,25 @@ class _ErrorTask(ErrorTask):
         super().execute()
 
 
+class _Pool(ThreadedTaskDispatcher):
+    """Threads with a queue of requests. `advanced_at` is when the queue last moved or was empty."""
+
+    advanced_at = 0.0
+
+    def __init__(self, threads: int) -> None:
+        super().__init__()
+        self.set_thread_count(threads)
+
+    def is_stalled(self) -> bool:
+        return bool(self.queue) and time.monotonic() > self.advanced_at + STALL_TIMEOUT_S
+
+
 class _Channel(HTTPChannel):
     """A connection that tracks the progress of its current request."""
 
     error_task_class = _ErrorTask
     _request_started = 0.0
+    pool: _Pool
     queued_at = 0.0
     is_running = False
     has_responded = False
@@ -118,9 +141,12 @@ class _Channel(HTTPChannel):
         """Return the path of the current request, or "" if it has not arrived or is invalid."""
         return getattr(self._current_request(), "path", "")
 
+    def is_small_post(self) -> bool:
+        request: Any = self._current_request()
+        return getattr(request, "command", "") == "POST" and request.body_bytes_received <= MAX_BATCHED_BODY_BYTES
+
     def service(self) -> None:
-        listener: Any = self.server
-        listener.advanced_at = time.monotonic()
+        self.pool.advanced_at = time.monotonic()
         self.is_running = True
         super().service()
 
@@ -172,24 +198,30 @@ class _Listener(TcpWSGIServer):
     channel_class = _Channel
     active_channels: Any  # a dictionary, although the type stubs say otherwise
     lacks_database: Callable[[str], bool]
-    advanced_at = 0.0
+    task_dispatcher: _Pool
+    batched_pools: Mapping[str, _Pool]  # by path
     has_refusals = False
 
     def add_task(self, task: Any) -> None:  # noqa: ANN401 - a `_Channel`; the type stubs name another class
+        task.pool = pool = (task.is_small_post() and self.batched_pools.get(task.path())) or self.task_dispatcher
         task.queued_at, task.is_running, task.has_responded = time.monotonic(), False, False
-        if not self.task_dispatcher.queue:
-            self.advanced_at = task.queued_at
-        task.refusal = _NO_DATABASE if self.lacks_database(task.path()) else _OVERLOADED if self.is_full() else None
+        if not pool.queue:
+            pool.advanced_at = task.queued_at
+        is_full = self._queued() >= MAX_QUEUED or pool.is_stalled()
+        task.refusal = _NO_DATABASE if self.lacks_database(task.path()) else _OVERLOADED if is_full else None
         if task.refusal:
             self.has_refusals = True
         else:
-            super().add_task(task)
+            pool.add_task(task)
+
+    def pools(self) -> list[_Pool]:
+        return [self.task_dispatcher, *self.batched_pools.values()]
 
     def is_full(self) -> bool:
-        return len(self.task_dispatcher.queue) >= MAX_QUEUED or self.is_stalled()
+        return self._queued() >= MAX_QUEUED or any(pool.is_stalled() for pool in self.pools())
 
-    def is_stalled(self) -> bool:
-        return bool(self.task_dispatcher.queue) and time.monotonic() > self.advanced_at + STALL_TIMEOUT_S
+    def _queued(self) -> int:
+        return sum(len(pool.queue) for pool in self.pools())
 
     def refusal_of(self, channel: _Channel) -> Transient | None:
         """Return the reason why the connection's request must not wait any longer, if there is one."""
@@ -200,7 +232,8 @@ class _Listener(TcpWSGIServer):
         age_s = time.monotonic() - channel.queued_at
         if self.lacks_database(channel.path()) and (not channel.is_running or age_s > STALL_TIMEOUT_S):
             return _NO_DATABASE
-        return _OVERLOADED if not channel.is_running and (age_s > QUEUE_TIMEOUT_S or self.is_stalled()) else None
+        is_late = age_s > QUEUE_TIMEOUT_S or channel.pool.is_stalled()
+        return _OVERLOADED if is_late and not channel.is_running else None
 
 
 def _listener(
@@ -211,9 +244,11 @@ def _listener(
         return _Listener(
             application,
             sockets,
+            _sock=None if address.descriptor is None else socket.socket(fileno=address.descriptor),
+            bind_socket=address.descriptor is None,
             host=address.host,
             port=address.port,
-            threads=THREADS,
+            dispatcher=_Pool(THREADS),
             connection_limit=sys.maxsize,  # `Server` enforces MAX_CONNECTIONS
             max_request_header_size=MAX_HEADER_BYTES,
             max_request_body_size=max_body_bytes,
@@ -229,9 +264,9 @@ def _listener(
 
 
 class Server:
-    """Binds on construction and serves during `run`."""
+    """Binds on construction and serves during `run`. Small POST requests to `batched_paths` have their own threads."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - the last two are optional
         self,
         application: "WSGIApplication",
         address: Address,
@@ -240,28 +275,34 @@ class Server:
         heartbeat: HeartbeatPort,
         health: Health,
         max_body_bytes: int = MAX_BODY_BYTES,
+        batched_paths: Sequence[str] = (),
     ) -> None:
         self._address = address
         self._grace_s = grace_s
         self._heartbeat = heartbeat
         self._is_ready = health.is_ready
-        self._stopping = Event()
+        self.stopping = Event()
         self._sockets: dict[int, Any] = {}
         self._listener = _listener(application, address, self._sockets, max_body_bytes)
         self._listener.lacks_database = health.lacks_database
+        self._listener.batched_pools = {path: _Pool(BATCHED_THREADS) for path in batched_paths}
         self._next_check_at = self._overloaded_until = self._quiet_until = 0.0
         self.port = int(getattr(self._listener, "effective_port"))  # noqa: B009 - missing from the type stubs
+
+    def share_socket(self) -> int:
+        """Return a new descriptor of the listening socket, for other processes to accept its connections too."""
+        return os.dup(self._listener.socket.fileno())
 
     def run(self) -> bool:
         """Serve until stopped. Return whether all requests finished within the grace period."""
         self._publish_port()
-        while not self._stopping.is_set():
+        while not self.stopping.is_set():
             self._heartbeat.beat(reached=self._is_ready())
             self._poll(POLL_INTERVAL_S)
         return self._drain()
 
     def stop(self) -> None:
-        self._stopping.set()
+        self.stopping.set()
         with suppress(OSError):
             self._listener.pull_trigger()
 
@@ -302,7 +343,8 @@ class Server:
             for channel in channels:
                 channel.will_close |= not channel.is_busy()
             self._poll(DRAIN_POLL_INTERVAL_S)
-        self._listener.task_dispatcher.shutdown(timeout=1)
+        for pool in self._listener.pools():
+            pool.shutdown(timeout=1)
         wasyncore.close_all(self._sockets)
         return not channels
 

@@ -5,6 +5,7 @@ The `--serve` option selects which of these four parts the process loads and ser
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from threading import Event, Thread
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -89,7 +90,8 @@ class BackgroundTask(Protocol):
 class Mount(NamedTuple):
     """A WSGI application mounted at `prefix`, or the default application if `prefix` is empty.
 
-    `startup_path` returns the path of the link to print at startup.
+    `startup_path` returns the path of the link to print at startup. Concurrent requests to `batched_paths` share a
+    database commit.
     """
 
     prefix: str
@@ -97,13 +99,16 @@ class Mount(NamedTuple):
     task: BackgroundTask | None = None
     startup_path: Callable[[], str] | None = None
     max_body_bytes: int = MAX_BODY_BYTES
+    batched_paths: Sequence[str] = ()
 
 
 def _api(runtime: Runtime) -> Mount:
+    from orderwright.application.api.operation import BASE_PATH
     from orderwright.application.api.submission import MAX_REQUEST_BYTES
     from orderwright.entrypoints.web.api.app import ApiApplication
 
-    return Mount("/api", ApiApplication(runtime), max_body_bytes=MAX_REQUEST_BYTES + 1)  # the limit is exclusive
+    limit = MAX_REQUEST_BYTES + 1  # it is exclusive
+    return Mount("/api", ApiApplication(runtime), max_body_bytes=limit, batched_paths=[f"{BASE_PATH}/orders"])
 
 
 def _metrics(runtime: Runtime) -> Mount:
@@ -117,8 +122,8 @@ def _webhooks(runtime: Runtime) -> Mount:
     return Mount("/webhooks", application, processor)
 
 
-def _dashboard(runtime: Runtime) -> Mount:
-    dashboard = application(runtime)
+def _dashboard(runtime: Runtime, startup_key: str = "") -> Mount:
+    dashboard = application(runtime, startup_key)
     return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 
@@ -151,8 +156,13 @@ class WebProcess:
             heartbeat=heartbeat,
             health=Health(is_ready=self._is_ready, lacks_database=self._lacks_database),
             max_body_bytes=max((mount.max_body_bytes for mount in mounts), default=MAX_BODY_BYTES),
+            batched_paths=[path for mount in mounts for path in mount.batched_paths],
         )
-        self.port = self._server.port
+        self.port, self.share_socket, self.stopping = (
+            self._server.port,
+            self._server.share_socket,
+            self._server.stopping,
+        )
         self._host = address.host if address.host not in WILDCARD_HOSTS else "127.0.0.1"
         self._startup_paths = [mount.startup_path for mount in mounts if mount.startup_path is not None]
 
@@ -181,10 +191,11 @@ class WebProcess:
 
 
 def build_web_process(
-    runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort
+    runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort, startup_key: str = ""
 ) -> WebProcess:
     """Create the web process for the named applications. Raise `Misconfigured` if one cannot be served."""
-    mounts = [MOUNT_FACTORIES[name](runtime) for name in names]
+    factories = {**MOUNT_FACTORIES, "dashboard": partial(_dashboard, startup_key=startup_key)}
+    mounts = [factories[name](runtime) for name in names]
     # The metrics report a database outage, so they must stay reachable during one.
     needs_database = any(mount.prefix != METRICS_PATH for mount in mounts)
     database = DatabaseCheck(runtime.maintenance.ping) if needs_database else None

@@ -14,10 +14,10 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.web.dashboard.app import Dashboard
 
 
-def application(runtime: "Runtime") -> "Dashboard":
+def application(runtime: "Runtime", startup_key: str = "") -> "Dashboard":
     """Create the dashboard's WSGI application. Raise `Misconfigured` if the `web` extra is not installed."""
     try:
         from orderwright.entrypoints.web.dashboard.app import Dashboard
     except ModuleNotFoundError as missing:
         raise Misconfigured(f"the dashboard requires {missing.name}: pip install 'orderwright[web]'") from None
-    return Dashboard(runtime)
+    return Dashboard(runtime, startup_key)

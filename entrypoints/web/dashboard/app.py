@@ -58,12 +58,13 @@ class _Request(Request):
 class Dashboard:
     """Thread-safe WSGI application. It connects to the database on first use."""
 
-    def __init__(self, runtime: "Runtime") -> None:
+    def __init__(self, runtime: "Runtime", startup_key: str = "") -> None:
+        self._startup_key = startup_key
         self._services = DashboardServices(runtime)
 
     @cached_property
     def _authenticator(self) -> Authenticator:
-        return Authenticator(self._services.users, self._services.runtime.settings)
+        return Authenticator(self._services.users, self._services.runtime.settings, self._startup_key)
 
     def startup_path(self) -> str:
         """Return the path of the startup link.

@@ -42,10 +42,10 @@ _PROXY_HEADERS = ("X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP", "Forwarded
 class Authenticator:
     """Identifies users and manages their sessions."""
 
-    def __init__(self, users: "WebUsers", settings: "Settings") -> None:
+    def __init__(self, users: "WebUsers", settings: "Settings", key: str = "") -> None:
         self._users = users
         self._header = settings.web_user_header
-        self.key = secrets.token_urlsafe(16)
+        self.key = key or secrets.token_urlsafe(16)
         try:
             self._proxy = ip_network(settings.web_proxy, strict=False)
         except ValueError:
