@@ -29,6 +29,7 @@ import psycopg
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.entrypoints.demo import northwind
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.faults.signals import children_of
 from tests.servers.simulator import Simulator
 
 PROCESSES = (("worker",), ("worker",), ("relay",), ("projector",))
@@ -37,6 +38,10 @@ CLOSED_ORDERS = """
     SELECT count(*) FILTER (WHERE type = 'OrderClosed'), extract(epoch FROM
         max(recorded_at) FILTER (WHERE type = 'OrderClosed') - min(recorded_at) FILTER (WHERE type = 'OrderPlaced')
     )::float FROM events"""
+UNTIL_LAST_EVENT = """
+    SELECT extract(epoch FROM max(recorded_at) - min(recorded_at) FILTER (WHERE type = 'OrderPlaced'))::float FROM events"""
+# A backorder's next check is an hour away.
+IS_IDLE = "SELECT NOT EXISTS (SELECT FROM step_runs WHERE state <> 'dead' AND due_at < now() + interval '30 minutes')"
 PAYMENT_CALLS = """
     SELECT count(*), count(fault), (max(at) - min(at)) / 1000.0 FROM calls
     WHERE operation IN ('authorize', 'capture')"""
@@ -128,25 +133,34 @@ class Pipeline:
         assert process.returncode == 0, f"{command} failed: {process.stdout}{process.stderr}"
         return process.stdout
 
-    def process_orders(self, submit: Callable[[], object] | None = None) -> Result:
-        """Submit the orders and wait until all are closed. `submit` replaces the submission of the order file."""
+    def pids(self, role: str) -> list[int]:
+        """Return the processes of a role, with their children."""
+        return [
+            pid for name, process in self._processes if name == role for pid in (process.pid, *children_of(process.pid))
+        ]
+
+    def process_orders(self, submit: Callable[[], object] | None = None, *, backordered: int = 0) -> Result:
+        """Submit the orders and wait until all are closed or `backordered`. `submit` replaces the order file."""
         orders = self._deployment.orders
         pids = defaultdict(list, postgres=[postmaster_of(self.dsn)], simulator=[self.simulator.pid])
         for role, process in self._processes:
             pids[role].append(process.pid)
-        (wal_start,) = self._row("SELECT pg_current_wal_insert_lsn()")
+        (wal_start,) = self.row("SELECT pg_current_wal_insert_lsn()")
         meter = CpuMeter(pids)
         if submit:
             submit()
         else:
             self.cli("submit", "orders.jsonl")
-        self._wait_until("SELECT NOT EXISTS (SELECT FROM step_runs WHERE state <> 'dead')")
+        self._wait_until(IS_IDLE)
         used = meter.used()
-        (wal_bytes,) = self._row("SELECT (pg_current_wal_insert_lsn() - %s::pg_lsn)::float", wal_start)
-        closed, elapsed_s = self._row(CLOSED_ORDERS)
-        (dead,) = self._row("SELECT count(*) FROM step_runs WHERE state = 'dead'")
-        assert (closed, dead) == (orders, 0), f"{closed} of {orders} orders are closed, with {dead} dead letters"
-        assert self.simulator.rows("SELECT count(*), count(DISTINCT order_id) FROM captures") == [(orders, orders)]
+        (wal_bytes,) = self.row("SELECT (pg_current_wal_insert_lsn() - %s::pg_lsn)::float", wal_start)
+        closed, elapsed_s = self.row(CLOSED_ORDERS)
+        (dead,) = self.row("SELECT count(*) FROM step_runs WHERE state = 'dead'")
+        shipped = orders - backordered
+        assert (closed, dead) == (shipped, 0), f"{closed} of {shipped} orders are closed, with {dead} dead letters"
+        if backordered:
+            (elapsed_s,) = self.row(UNTIL_LAST_EVENT)
+        assert self.simulator.rows("SELECT count(*), count(DISTINCT order_id) FROM captures") == [(shipped, shipped)]
         ((calls, rejected, calling_s),) = self.simulator.rows(PAYMENT_CALLS)
         return Result(
             orders_per_s=orders / elapsed_s,
@@ -155,7 +169,7 @@ class Pipeline:
             worker_mb=max(map(peak_mb, pids["worker"])),
             payment_calls_per_s=(calls - rejected) / calling_s,
             rejected_share=rejected / calls,
-            breaker_openings=self._row("SELECT count(*) FROM breaker_transitions WHERE after = 'open'")[0],
+            breaker_openings=self.row("SELECT count(*) FROM breaker_transitions WHERE after = 'open'")[0],
         )
 
     def _start(self, arguments: Sequence[str], stack: ExitStack) -> subprocess.Popen[bytes]:
@@ -168,13 +182,13 @@ class Pipeline:
 
     def _wait_until(self, query: LiteralString, *values: object) -> None:
         deadline = time.monotonic() + TIMEOUT_S
-        while not self._row(query, *values)[0]:
+        while not self.row(query, *values)[0]:
             for role, process in self._processes:
                 assert process.poll() is None, f"{role} exited: {Path(self._log.name).read_text('utf-8')[-2000:]}"
             assert time.monotonic() < deadline, f"timed out waiting for: {query}"
             time.sleep(0.2)
 
-    def _row(self, query: LiteralString, *values: object) -> tuple[Any, ...]:
+    def row(self, query: LiteralString, *values: object) -> tuple[Any, ...]:
         return self._connection.execute(query, values).fetchall()[0]
 
 
