@@ -56,7 +56,7 @@ bench: venv-dev ## run the benchmarks (ARGS=--markdown updates docs/reference/be
 	@$(BIN)/python -m benchmarks $(ARGS)
 
 .PHONY: bench-check
-bench-check: venv-dev ## check for large performance regressions, in about a minute
+bench-check: venv-dev ## check for large performance regressions, in about two minutes
 	@$(BIN)/python -m benchmarks.check $(ARGS)
 
 .PHONY: bench-peers

@@ -5,28 +5,32 @@ best of two interleaved rounds and generous limits. The `--spoil` option verifie
 insert into the preloaded database scan thousands of events.
 
 The ratios compare a large store with an empty one, a backorder with a new order, and an order with a single commit.
-Those of custom steps come from one round of `benchmarks.custom_steps`.
+The others come from one short round of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`.
 """
 
 import argparse
 import signal
 import sys
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import psycopg
 
+from benchmarks import checkout, growth
 from benchmarks.backorders import measure_backorders
 from benchmarks.custom_steps import measure_steps
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.machine import describe
 from benchmarks.machine_baselines import commits
-from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, preloaded_database
+from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, add_past_and_today, preloaded_database
+from benchmarks.reconcile import reconcile_cpu_s
 
 ROUNDS = 2
 ORDERS = 400
 PRELOADED_EVENTS = 60_000
 COMMITS_S = 2.0
+CHECKOUT_ORDERS = 1_000
+OLDER_ORDERS, TODAYS_ORDERS = 4_000, 200
 SLOW_TRIGGER = """
     CREATE FUNCTION scan_events() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN PERFORM count(data) FROM (SELECT data FROM events LIMIT 5000) AS older; RETURN NEW; END $$;
@@ -74,6 +78,31 @@ def measure_ratios(*, spoil: bool) -> list[Ratio]:
     ]
 
 
+def checkout_ratios() -> list[Ratio]:
+    """Without shared commits, 64 clients cost about three times as much as a file."""
+    load = checkout.Load(orders=CHECKOUT_ORDERS)
+    loads = load, replace(load, clients=64), replace(load, clients=64, units=CHECKOUT_ORDERS // 10)
+    file, clients, flash = (sum(checkout.measure(item).result.cpu_ms.values()) for item in loads)
+    return [
+        Ratio(name="CPU time per order, 64 HTTP clients / file", value=clients / file, bound=2.0),
+        Ratio(name="CPU time per order, flash sale / 64 HTTP clients", value=flash / clients, bound=1.5),
+    ]
+
+
+def growth_ratios() -> list[Ratio]:
+    """A scan of the whole log would read twenty times as many events."""
+    with fresh_database() as small, fresh_database() as large:
+        add_past_and_today(small, older=0, today=TODAYS_ORDERS)
+        add_past_and_today(large, older=OLDER_ORDERS, today=TODAYS_ORDERS)
+        _, without, with_older = zip(*growth.compare(small, large, rounds=3), strict=True)
+        reconcile = reconcile_cpu_s(large) / reconcile_cpu_s(small)
+    older = f"{OLDER_ORDERS:,} older orders / none"
+    return [
+        Ratio(name=f"CPU time of one day's queries, {older}", value=sum(with_older) / sum(without), bound=2.0),
+        Ratio(name=f"CPU time of reconcile --since, {older}", value=reconcile, bound=2.5),
+    ]
+
+
 def _cost(results: list[Figures]) -> float:
     return min(result.worker_us + result.postgres_us for result in results)
 
@@ -85,7 +114,7 @@ def main() -> None:
     options, started = parser.parse_args(), time.monotonic()
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
-    results = measure_ratios(spoil=options.spoil)
+    results = [*measure_ratios(spoil=options.spoil), *checkout_ratios(), *growth_ratios()]
     for ratio in results:
         status = "ok" if ratio.value <= ratio.bound else "TOO SLOW"
         sys.stdout.write(f"{ratio.name:66}{ratio.value:>7.2f}  at most {ratio.bound:>4}  {status}\n")

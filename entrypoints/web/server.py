@@ -19,7 +19,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 import structlog
@@ -291,7 +291,7 @@ class Server:
 
     def share_socket(self) -> int:
         """Return a new descriptor of the listening socket, for other processes to accept its connections too."""
-        return os.dup(self._listener.socket.fileno())
+        return os.dup(cast("socket.socket", self._listener.socket).fileno())
 
     def run(self) -> bool:
         """Serve until stopped. Return whether all requests finished within the grace period."""

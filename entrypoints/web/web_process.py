@@ -5,7 +5,6 @@ The `--serve` option selects which of these four parts the process loads and ser
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import partial
 from threading import Event, Thread
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
@@ -194,8 +193,9 @@ def build_web_process(
     runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort, startup_key: str = ""
 ) -> WebProcess:
     """Create the web process for the named applications. Raise `Misconfigured` if one cannot be served."""
-    factories = {**MOUNT_FACTORIES, "dashboard": partial(_dashboard, startup_key=startup_key)}
-    mounts = [factories[name](runtime) for name in names]
+    mounts = [
+        _dashboard(runtime, startup_key) if name == "dashboard" else MOUNT_FACTORIES[name](runtime) for name in names
+    ]
     # The metrics report a database outage, so they must stay reachable during one.
     needs_database = any(mount.prefix != METRICS_PATH for mount in mounts)
     database = DatabaseCheck(runtime.maintenance.ping) if needs_database else None

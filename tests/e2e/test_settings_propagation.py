@@ -1,7 +1,6 @@
 """A setting change reaches every worker promptly, with PostgreSQL or etcd as the store.
 
-The target is one second. This test allows more because the machine may be busy; `python -m benchmarks.settings`
-measures the actual delay.
+The target is one second. This test allows more because the machine may be busy.
 """
 
 import os
