@@ -536,7 +536,7 @@ class Ledger:
     def gainers(self, since: int) -> list[str]:
         """Return the backordered orders that can get more units than at version `since`. See `Stock.gainers`."""
         proposed = self._proposed[since - self.version :] if since < self.version else []
-        if not proposed or not _may_fill_more(proposed[0], self.stock()):
+        if not (proposed and self._backordered) or not _may_fill_more(proposed[0], self.stock()):
             return []
         fillable_now = self.stock().fillable()
         for _ in proposed:

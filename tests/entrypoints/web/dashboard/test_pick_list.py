@@ -103,7 +103,7 @@ def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, ad
     catch_up(database)
     assert [listed(admin, query) for query in ("sku=pot", "packed=yes", "packed=no")] == [["o2"], ["o2"], ["o1"]]
     assert re.findall(r"(o\d) (packed|changed)", text(admin.get("/warehouse"))) == [("o2", "packed"), ("o1", "changed")]
-    assert "Its contents changed after it was packed" in text(preview(admin, "o1"))
+    assert "Its contents or its label changed after it was packed" in text(preview(admin, "o1"))
 
 
 def test_every_role_sees_the_badges_and_only_logged_access_shows_the_texts(shop, dashboard, runtime):

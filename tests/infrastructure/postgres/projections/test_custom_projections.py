@@ -224,7 +224,7 @@ def test_a_built_in_projection_with_a_view_and_uneven_partitions_switches_and_ro
     with closing(PostgresProjector(database, [model], guard=lambda *_: None)) as projector:
         projector.advance({"stock_levels/1": None})
     replay(database, model, build_only=True)
-    assert [table.examples for table in diff(database, model)] == [[], []]
+    assert [table.examples for table in diff(database, model)] == [[]] * len(model.tables)
     replay(database, model)
     rows = sorted(execute(database, "TABLE report"))
     assert rollback(database, model).position == len(history)
