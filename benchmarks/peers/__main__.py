@@ -38,7 +38,7 @@ from tests.servers.rabbitmq import RabbitNode, find_server_script
 ORDERWRIGHT = "Orderwright"
 WORKERS = 2
 TIMEOUT_S = 900.0
-STOP_TIMEOUT_S = 30.0
+STOP_TIMEOUT_S = 10.0
 LATENCIES_MS = (0, 300)
 SYSTEMS = ("celery", "dbos", "temporal")
 CELERY, DBOS, TEMPORAL = (f"benchmarks.peers.with_{system}" for system in SYSTEMS)
@@ -177,7 +177,11 @@ def _process(command: Sequence[str], environment: Mapping[str, str]) -> Iterator
         yield process
     finally:
         process.terminate()
-        process.wait(STOP_TIMEOUT_S)
+        try:
+            process.wait(STOP_TIMEOUT_S)
+        except subprocess.TimeoutExpired:  # a Temporal worker waits for its running activities
+            process.kill()
+            process.wait()
 
 
 def _wait_until_closed(monitor: psycopg.Connection, orders: int) -> float:
