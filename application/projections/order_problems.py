@@ -18,7 +18,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
 from orderwright.domain.process import DelayEmailPrepared, StepSucceeded
-from orderwright.domain.process.order_problems import Item, order_items
+from orderwright.domain.process.order_problems import Item, Rule, items_of, order_rules
 
 ROUTINE_EVENTS = frozenset(
     {
@@ -51,10 +51,11 @@ def is_routine(envelope: EventEnvelope) -> bool:
 def dated_items(order_id: str, history: Sequence[RecordedEvent]) -> list[tuple[Item, datetime]]:
     """Return the order's problems, each with the time of the event that caused it."""
 
-    def since(key: str) -> datetime:
+    def since(rule: Rule, key: str) -> datetime:
         def is_listed(index: int) -> bool:
-            return any(item.key == key for item in order_items(view_of(order_id, history[: index + 1])))
+            return any(item.key == key for item in items_of(rule, view_of(order_id, history[: index + 1])))
 
         return history[bisect_left(range(len(history) - 1), x=True, key=is_listed)].recorded_at
 
-    return [(item, since(item.key)) for item in order_items(view_of(order_id, history))]
+    view = view_of(order_id, history)
+    return [(item, since(rule, item.key)) for rule in order_rules() for item in items_of(rule, view)]

@@ -1,6 +1,6 @@
 """Find an order's problems that need an operator's action, such as a disputed payment or a lost parcel."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from enum import StrEnum
 
 from msgspec import Struct
@@ -116,15 +116,25 @@ class Item(Struct, frozen=True, kw_only=True):
     dismissible: bool = True
 
 
+Rule = Callable[[OrderView], Iterable[Item]]
+
+
 def order_items(view: OrderView) -> list[Item]:
     """Return the order's problems that are neither resolved nor dismissed. The order may be open or closed.
 
     The `attention` read model stores the results. If you change the rules or messages in this module, add a database
     migration that resets that read model.
     """
-    if view.order.placed is None:
-        return []
-    rules = (
+    return [item for rule in order_rules() for item in items_of(rule, view)]
+
+
+def items_of(rule: Rule, view: OrderView) -> list[Item]:
+    """Return the problems that one rule finds."""
+    return [item for item in rule(view) if item.key not in view.process.dismissed] if view.order.placed else []
+
+
+def order_rules() -> tuple[Rule, ...]:
+    return (
         money_owed,
         _unpaid,
         _shipped_after_cancel,
@@ -143,7 +153,6 @@ def order_items(view: OrderView) -> list[Item]:
         _holds,
         _failed_emails,
     )
-    return [item for rule in rules for item in rule(view) if item.key not in view.process.dismissed]
 
 
 def unknown_sku_item(order_id: str, sku: str) -> Item:
