@@ -349,7 +349,7 @@ class Server:
         return not channels
 
     def _publish_port(self) -> None:
-        log.info("listening", url=f"http://{self._address.host}:{self.port}")
+        log.info("listening", url=f"http://{self._address.host}:{self.port}", pid=os.getpid())
         if (file := self._address.port_file) is not None:
             temporary = file.with_name(file.name + ".part")
             temporary.write_text(f"{self.port}\n", encoding="ascii")

@@ -42,6 +42,20 @@ def fail(card: str, message: str = "no") -> None:
     raise ValueError(message + card[:0])
 
 
+def test_an_entry_and_its_newline_are_one_write() -> None:
+    """The processes of `web --workers` share one stream, which can be unbuffered."""
+    writes = []
+
+    class Stream(io.StringIO):
+        def write(self, text: str) -> int:
+            writes.append(text)
+            return len(text)
+
+    logs.configure(pretty=False, level="info", stream=Stream())
+    structlog.get_logger().info("stopping")
+    assert [text[-2:] for text in writes] == ["}\n"]
+
+
 def test_an_entry_is_one_line_of_json_with_time_and_level() -> None:
     stream = configured()
     structlog.get_logger().info("order placed", order_id="o1")
