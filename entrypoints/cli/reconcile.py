@@ -88,8 +88,9 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     export cannot verify refunds or the amount of a partial capture. In a stock count, rows for the same warehouse and
     SKU are summed. Files can have any Unicode encoding.
 
-    A JSON statement holds ledger entries, as JSON Lines or an array, or saved responses of
-    `GET /payments/movements/start`. `operation` is authorize, capture, void or refund, and `amount` is in minor units:
+    A JSON statement holds ledger entries, as JSON Lines or an array, or the saved responses of
+    `GET /payments/movements/start` and of every `next` cursor after it. `operation` is authorize, capture, void or
+    refund, and `amount` is in minor units:
 
     `{"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1", "amount": 1999, "currency": "EUR",
     "at": "2026-11-23T10:00:00Z"}`
@@ -99,10 +100,16 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
 
     `another amount`: The captured or refunded totals differ.
 
-    `unknown here`: Stripe has money that no order records. This includes other applications' payments.
+    `another amount or reference`, `another operation`: A ledger entry differs from the operation with its key.
 
-    `unknown there`: Stripe has no such payment for this installation. Check that the API key belongs to the right
-    account and mode (test or live).
+    `unknown here`: The provider has money that no order records. This includes other applications' payments.
+
+    `unknown there`: The provider has no such payment for this installation. Check that the statement is complete, or
+    that Stripe's API key belongs to the right account and mode (test or live).
+
+    `refused here`, `concluded here as not done`: The provider executed an operation that is recorded as not done.
+
+    `done twice`: The provider executed one request twice.
 
     `unanswered here`: The records differ, and a payment request has had no response for longer than --timeout.
 
@@ -111,6 +118,9 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     `still authorized there`: Stripe holds money that the order no longer needs.
 
     `payment of another order`: An earlier release accepted one payment for two orders.
+
+    `count`: The --count file differs from the recorded stock. `more promised than there is`: Orders hold more units
+    than are on hand.
 
     For returns, the command checks that every restocked unit is in the stock ledger (`restock`), every replacement
     order exists (`replacement`), and every refund is on the order that the customer paid for (`return refund`).

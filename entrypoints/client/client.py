@@ -194,7 +194,7 @@ class Client:
             fulfillment_status: A value of `Order.fulfillment_status`. Use it to list all `delivered` orders, because
                 their `status` soon becomes `closed`.
             sku: A SKU that the order contains.
-            placed_from: The earliest time of placement, with a time zone.
+            placed_from: The earliest `Order.placed_at`, with a time zone. The shop's `ordered_at` is not used.
             placed_before: The exclusive end of that period.
             personal_data: Include `customer`. The access is logged.
             limit: The page size, up to 200.
