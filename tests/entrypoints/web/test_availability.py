@@ -45,9 +45,15 @@ class Web:
             response = pool.urlopen("POST" if body else "GET", path, body, headers)
         return response.status, response.headers.get("Retry-After")
 
-    def submit(self) -> tuple[int, str | None]:
+    def post(self, path: str, body: object) -> tuple[int, str | None]:
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
-        return self.send("/api/v1/orders", json.dumps(document(order_id=uuid4().hex)).encode(), headers)
+        return self.send(f"/api/v1/{path}", json.dumps(body).encode(), headers)
+
+    def submit(self) -> tuple[int, str | None]:
+        return self.post("orders", document(order_id=uuid4().hex))
+
+    def submit_batch(self) -> tuple[int, str | None]:
+        return self.post("order-batches", {"orders": [document(order_id=uuid4().hex) for _ in range(2)]})
 
     def webhook(self) -> tuple[int, str | None]:
         body = json.dumps({"key": f"{uuid4().hex}:auth:1"}).encode()
@@ -149,8 +155,10 @@ def test_a_frozen_database_causes_503_until_it_continues(web: Web) -> None:
 
 
 def test_an_exhausted_connection_pool_causes_503_until_it_has_room(web: Web) -> None:
+    """Each batch takes a connection. Single orders would share one."""
     with web.cluster.connect() as blocker, blocker.transaction(), ThreadPoolExecutor(THREADS - 2) as threads:
         blocker.execute("LOCK events")
-        assert set(threads.map(lambda _: web.submit(), range(THREADS - 2))) == {(503, "1")}
+        assert set(threads.map(lambda _: web.submit_batch(), range(THREADS - 2))) == {(503, "1")}
         assert web.send("/healthz")[0] == 503
+        assert web.submit() == (503, "1")
     web.await_recovery()
