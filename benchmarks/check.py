@@ -79,7 +79,7 @@ def measure_ratios(*, spoil: bool) -> list[Ratio]:
 
 
 def checkout_ratios() -> list[Ratio]:
-    """Without shared commits, 64 clients cost about three times as much as a file."""
+    """Detect the loss of shared commits, without which 64 clients reach a third of the rate of a file."""
     load = checkout.Load(orders=CHECKOUT_ORDERS)
     loads = load, replace(load, clients=64), replace(load, clients=64, units=CHECKOUT_ORDERS // 10)
     file, clients, flash = (sum(checkout.measure(item).result.cpu_ms.values()) for item in loads)
