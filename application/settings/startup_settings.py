@@ -24,6 +24,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from orderwright.application.files.secret_files import FileText
 from orderwright.application.files.text_files import UnreadableTextError, read_text
 from orderwright.application.settings.shipping_label_settings import Centimeters, Grams, ProductSettings, SenderSettings
+from orderwright.application.settings.shop_settings import SHOP_SECRETS, ShopName, ShopSettings, validate_prefixes
 from orderwright.application.settings.warehouse_settings import (
     FACTORY,
     URL,
@@ -87,6 +88,8 @@ _EXPECTED_FORMATS = {
     "mail_language": "a language tag, such as en or pt-BR",
     "api_url": "an https:// or http:// URL without a password",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
+    "url": "an https:// URL without a password or query, such as https://shop.example",
+    "[key]": "a name of letters, digits and underscores; a shop's name is lowercase and starts with a letter",
     "web_proxy": "an IP address or network, such as 10.0.0.0/8",
 }
 """Descriptions that replace each field's regular expression in error messages."""
@@ -475,6 +478,9 @@ class Settings(BaseModel):
         description="warehouses to ship from, in order of preference, each with id and optionally countries, service, "
         "service_token, buys_labels, track_stock and skus",
     )
+    shops: Annotated[dict[ShopName, ShopSettings], AfterValidator(validate_prefixes)] = Field(
+        {}, description="connected WooCommerce and Shopify shops by name, each with platform, url and credentials"
+    )
     hold_rule: Annotated[str, Field(pattern=f"^({FACTORY})?$")] = Field(
         "", description="function that can put an order on hold, as module:function"
     )
@@ -509,6 +515,7 @@ class Settings(BaseModel):
 
 
 TYPO_SIMILARITY = 0.85
+_NESTED_SECRET = rf"(warehouse_\w+_service_token|shop_\w+_({'|'.join(SHOP_SECRETS)}))(_file)?"
 _LISTS = (
     "easypost_standard_rates",
     "easypost_express_rates",
@@ -541,12 +548,12 @@ def load(
         ("flag", {name: value for name, value in (flags or {}).items() if value is not None}),
     ):
         _resolve_aliases(layer, origin)
-        secrets = _from_secret_files(layer, origin)
+        secrets = _from_secret_files(layer, origin, _secret_files())
         _reject_unknown(layer, origin)
         _parse_collections(layer, origin)
         values |= layer | secrets
         origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
-    _add_warehouse_tokens(values, environment)
+    _add_nested_secrets(values, environment)
     try:
         settings = Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()})
     except ValidationError as error:
@@ -574,7 +581,7 @@ def _parse_collections(layer: dict[str, Any], origin: str) -> None:
 
 
 def _parse_json_values(layer: dict[str, Any], origin: str) -> None:
-    for name in ("ship_from", "products", "parcel_size_cm", "warehouses"):
+    for name in ("ship_from", "products", "parcel_size_cm", "warehouses", "shops"):
         if isinstance(text := layer.get(name), str):
             try:
                 layer[name] = json.loads(text)
@@ -653,7 +660,7 @@ def misspelled_variables(environment: Mapping[str, str] | None = None) -> dict[s
     suggestions = {
         field: get_close_matches(field, fields, n=1, cutoff=TYPO_SIMILARITY)
         for field in names
-        if field not in fields and not re.fullmatch(r"warehouse_\w+_service_token(_file)?", field)
+        if field not in fields and not re.fullmatch(_NESTED_SECRET, field)
     }
     return {
         f"{PREFIX}{field.upper()}": f"{PREFIX}{matches[0].upper()}" for field, matches in suggestions.items() if matches
@@ -667,10 +674,10 @@ def _secret_files() -> dict[str, str]:
     return {f"{name}_file": name for name in secret if f"{name}_file" not in Settings.model_fields}
 
 
-def _from_secret_files(layer: dict[str, Any], origin: str) -> dict[str, FileText]:
+def _from_secret_files(layer: dict[str, Any], origin: str, files: Mapping[str, str]) -> dict[str, FileText]:
     """Remove the secrets' `<name>_file` entries from `layer` and return the file contents by setting name."""
     secrets = {}
-    for name, field in _secret_files().items():
+    for name, field in files.items():
         if path := layer.pop(name, None):
             if field in layer:
                 raise Misconfigured(f"{origin}: {field} and {name} are both set; remove one")
@@ -678,21 +685,26 @@ def _from_secret_files(layer: dict[str, Any], origin: str) -> dict[str, FileText
     return secrets
 
 
-def _add_warehouse_tokens(values: dict[str, Any], environment: Mapping[str, str]) -> None:
-    """Give each warehouse the token from its environment variable or secret file, as for top-level secrets."""
-    if not isinstance(entries := values.get("warehouses"), list | tuple):
-        return
-    values["warehouses"] = entries = [dict(entry) if isinstance(entry, dict) else entry for entry in entries]
-    for entry in entries:
-        if not isinstance(entry, dict):
-            continue
-        variable = PREFIX + token_setting(str(entry.get("id"))).upper()
-        names = {"service_token": variable, "service_token_file": f"{variable}_FILE"}
-        from_file = {key: entry.pop(key) for key in names if key in entry}
-        from_environment = {key: environment[name] for key, name in names.items() if environment.get(name)}
-        layer = from_environment or from_file
-        secrets = _from_secret_files(layer, f"warehouse {entry.get('id')}")
-        entry |= {key: _wrap_secret(token) for key, token in (layer | secrets).items()}
+def _add_nested_secrets(values: dict[str, Any], environment: Mapping[str, str]) -> None:
+    """Give each warehouse and shop its secrets from environment variables or files, as for top-level secrets."""
+    if isinstance(entries := values.get("warehouses"), list | tuple):
+        values["warehouses"] = entries = [dict(entry) if isinstance(entry, dict) else entry for entry in entries]
+        for entry in (entry for entry in entries if isinstance(entry, dict)):
+            name = str(entry.get("id"))
+            _add_secret(entry, "service_token", token_setting(name), f"warehouse {name}", environment)
+    if isinstance(shops := values.get("shops"), dict):
+        values["shops"] = shops = {name: dict(shop) if isinstance(shop, dict) else shop for name, shop in shops.items()}
+        for name, shop in shops.items():
+            for field in SHOP_SECRETS if isinstance(shop, dict) else ():
+                _add_secret(shop, field, f"shop_{name}_{field}", f"shop {name}", environment)
+
+
+def _add_secret(entry: dict[str, Any], field: str, setting: str, origin: str, environment: Mapping[str, str]) -> None:
+    names = {field: PREFIX + setting.upper(), f"{field}_file": f"{PREFIX}{setting.upper()}_FILE"}
+    from_file = {key: entry.pop(key) for key in names if key in entry}
+    layer = {key: environment[name] for key, name in names.items() if environment.get(name)} or from_file
+    secrets = _from_secret_files(layer, origin, {f"{field}_file": field})
+    entry |= {key: _wrap_secret(secret) for key, secret in (layer | secrets).items()}
 
 
 def _wrap_secret(value: object) -> object:

@@ -1,0 +1,1 @@
+"""Keep orders and stock in step with a connected online shop."""

@@ -1,0 +1,133 @@
+"""The interface to the API of an online shop, in terms that all platforms share."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Literal, NamedTuple, Protocol
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.imports.order_conversion import ExportedOrder
+from orderwright.domain.process.shop_connection import ShopLine, ShopStatus
+
+
+class ChangePage(NamedTuple):
+    """The modification times of orders by their ID, and the shop's clock just before it listed them."""
+
+    orders: Mapping[str, datetime]
+    now: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Shipment:
+    """A shipment that the shop knows, whoever recorded it.
+
+    `units` holds quantities by line ID, and is empty if they are unknown. `parcel` is the number that Orderwright
+    reported, if the platform stores it.
+    """
+
+    id: str
+    tracking: str = ""
+    carrier: str = ""
+    units: Mapping[str, int] = field(default_factory=dict)
+    parcel: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderSnapshot:
+    """An order as the shop has it now. Amounts are in minor units of `currency`, in which the customer paid.
+
+    - `exported`: the order for conversion. Its `skip_reasons` are not used.
+    - `reason`: completes "the order is ..." for the statuses `unpaid`, `blocked` and `ignored`, such as "on hold in the
+      shop". It contains no personal data.
+    - `needs_attention`: the status is `blocked`, and only a person can change that.
+    - `collected`: the shop has received or authorized the payment, unlike with cash on delivery or after a void.
+    - `received`: the total of all payments before refunds, or None if the platform does not record it.
+    - `refunded`: the total of all refunds. `itemized` is the part of it from refunds that name lines or shipping.
+    - `reserved`: the units by SKU that the shop has taken from its available stock for this order and not put back. If
+      `ShopApi.stock_includes_orders` is true, shipped units do not count.
+    - `raw`: whatever the adapter needs in order to write to this order.
+    """
+
+    id: str
+    created_at: datetime
+    updated_at: datetime
+    status: ShopStatus
+    reason: str = ""
+    needs_attention: bool = False
+    exported: ExportedOrder
+    lines: Sequence[ShopLine]
+    shipments: Sequence[Shipment] = ()
+    currency: str
+    collected: bool = True
+    received: int | None = None
+    refunded: int = 0
+    itemized: int = 0
+    reserved: Mapping[str, int] = field(default_factory=dict)
+    raw: object = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ParcelReport:
+    """A shipped parcel. `units` holds quantities by the shop's line ID, and is never empty. `tracking` can be."""
+
+    number: int
+    units: Mapping[str, int]
+    tracking: str
+    carrier: str
+    tracking_url: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Product:
+    """A physical product or variant on sale. `sku` is empty if it has none of its own.
+
+    `quantity` is None if the shop does not count its stock separately. `raw` is for the adapter.
+    """
+
+    sku: str
+    name: str
+    quantity: int | None
+    raw: object = field(default=None, repr=False)
+
+
+StockResult = Literal["written", "changed"] | Exception
+
+
+class ShopApi(Protocol):
+    """One shop's API. An adapter waits as long as the platform's rate limit requires, and is not thread-safe.
+
+    Every method may raise `RateLimited`, `Unavailable` (nothing was sent), `OutcomeUnknown` (the shop may have executed
+    the request), `Transient` (such as rejected credentials) or `Poison` (the shop refused this request). No message
+    contains a secret or personal data.
+    """
+
+    @property
+    def stock_includes_orders(self) -> bool:
+        """Whether `Product.quantity` includes the units of unshipped orders, which the shop then subtracts itself."""
+
+    def changes(self, since: datetime) -> Iterator[ChangePage]:
+        """Yield at least one page, and every order that was modified at `since` or later, oldest first.
+
+        An order can appear twice. One that changes during the listing must not hide another.
+        """
+
+    def open_orders(self) -> Iterator[ChangePage]:
+        """Yield the orders of any age for which the shop reserves units."""
+
+    def read(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
+        """Return up to 100 orders by ID. Omit an order only if the shop says that it does not exist."""
+
+    def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
+        """Record a parcel in an order that was just read, so that `read` returns it as a shipment. Never repeat it."""
+
+    def complete(self, order: OrderSnapshot) -> None:
+        """Mark an order as completed, unless it has changed since it was read."""
+
+    def products(self) -> Iterator[Product]:
+        """Yield the catalog."""
+
+    def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
+        """Write up to 100 quantities. Leave a product alone if its quantity has changed since it was read."""
+
+    def check(self) -> Iterable[Finding]:
+        """Verify the credentials, permissions and shop settings, without changing anything. Raise nothing."""

@@ -1,0 +1,1 @@
+"""Adapters for the APIs of online shops, one package per platform."""
