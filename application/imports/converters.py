@@ -11,10 +11,11 @@ from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.mapping import builtin_mapping
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
-from orderwright.application.imports.shopify import ShopifyOrder
+from orderwright.application.imports.shopify_graphql import shopify_order
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.submission.parse import encode_order, parse_order
 from orderwright.application.submission.validation_errors import unreadable
+from orderwright.domain.errors import CommandRefused
 
 
 def from_shopify(
@@ -24,7 +25,7 @@ def from_shopify(
     sku_from_name: bool = False,
     include_unpaid: bool = False,
 ) -> ShopOrder:
-    """Convert an order from Shopify's webhooks or REST API, in the currency that the customer paid.
+    """Convert an order from Shopify's webhooks, REST API or GraphQL API, in the currency that the customer paid.
 
     An order with a free shipping method and no shipping address becomes a store pickup.
 
@@ -41,7 +42,7 @@ def from_shopify(
         Refusal: The order is invalid or its amounts do not add up.
     """
     options = ImportOptions(id_prefix=id_prefix, sku_from_name=sku_from_name, include_unpaid=include_unpaid)
-    return _validated(ShopifyOrder(_json_order(order)), options)
+    return _validated(shopify_order(_json_order(order)), options)
 
 
 def from_woocommerce(
@@ -138,6 +139,8 @@ def _json_order(document: Mapping[str, Any] | bytes | str) -> JsonObject:
         orders = unwrap_orders(orjson.loads(document) if isinstance(document, bytes | str) else document)
     except orjson.JSONDecodeError as error:
         raise unreadable(f"is not valid JSON ({error.msg})") from None
+    except CommandRefused as error:
+        raise unreadable(error.reason) from None
     if len(orders) != 1 or not isinstance(orders[0], Mapping):
         raise unreadable("must be one JSON object; convert each order separately")
     return JsonObject(orders[0])

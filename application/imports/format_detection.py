@@ -9,12 +9,14 @@ from orderwright.application.files.xlsx_reader import SIGNATURES
 _JSON = re.compile(rb'\A\s*[\[{]\s*(?:["{\[\]]|\Z)|[{,]\s*"(?:order_id|line_items)"\s*:')
 _LINE_ITEMS = re.compile(rb'"line_items"\s*:\s*[\[{]')
 _EMPTY_RESPONSE = re.compile(rb'\s*\{\s*"orders"\s*:\s*\[\s*\]\s*\}\s*')
-_GRAPHQL = re.compile(rb'"id"\s*:\s*"gid:\\?/\\?/shopify|"displayFinancialStatus"\s*:')
+_GRAPHQL = re.compile(
+    rb'"id"\s*:\s*"gid:\\?/\\?/shopify|"displayFinancialStatus"\s*:|"orders"\s*:\s*\{\s*"(?:nodes|edges|pageInfo)"'
+)
 _JSON_KEYS = {"woocommerce": (b'"order_key"', b'"shipping_total"'), "shopify": (b'"financial_status"',)}
 
 
 def detect_format(path: Path, encoding: str | None) -> str:
-    """Return `table`, or the JSON format: `shopify`, `shopify-graphql`, `woocommerce` or else `orderwright`."""
+    """Return `table`, or the JSON format: `shopify`, `woocommerce` or else `orderwright`."""
     start = read_start(path)
     if start.startswith(SIGNATURES):
         return "table"
@@ -29,7 +31,7 @@ def detect_format(path: Path, encoding: str | None) -> str:
         if any(key in start for key in keys):
             return shop
     if _GRAPHQL.search(start) and b'"order_id"' not in start:
-        return "shopify-graphql"
+        return "shopify"
     return "shopify" if _EMPTY_RESPONSE.fullmatch(start) else "orderwright"
 
 

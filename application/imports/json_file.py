@@ -1,6 +1,7 @@
 """Read Shopify or WooCommerce orders from a JSON file.
 
-The file can contain one order, an array of orders, one order per line (JSON Lines) or saved API responses.
+The file can contain one order, an array of orders, one order per line (JSON Lines) or saved API responses, or
+be the result of a Shopify bulk operation.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -16,14 +17,20 @@ from orderwright.application.imports.grouping import MAX_ORDER_BYTES, RecordGrou
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.shopify import ShopifyOrder
+from orderwright.application.imports.shopify_graphql import (
+    ORDER_GID,
+    is_graphql,
+    join_bulk_rows,
+    require_fields,
+    shopify_order,
+)
 from orderwright.application.imports.value_parsers import parse_date
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.intake.submit_report import RejectedLine
 from orderwright.domain.errors import CommandRefused
 
 READERS: Mapping[str, tuple[str, Callable[[JsonObject], ExportedOrder]]] = {
-    "shopify": ("Shopify", ShopifyOrder),
+    "shopify": ("Shopify", shopify_order),
     "woocommerce": ("WooCommerce", WooCommerceOrder),
 }
 
@@ -44,6 +51,9 @@ class JsonFile(OrderFile):
             chunks = as_utf8(iter(lambda: file.read(CHUNK), b""), encoding)
             batches = read_documents(chunks, limit=MAX_ORDER_BYTES, key=b"\0")  # no key marks only top-level objects
             groups.load(record for batch in batches for document in batch for record in _keyed(document))
+        first = next(self.records(), None)
+        if first and first.raw and is_graphql(order := _latest(first.raw)):
+            require_fields(JsonObject(order))  # all orders come from the same query
 
     def records(self) -> Iterator[NumberedLine]:
         return iter(self._groups)
@@ -59,9 +69,13 @@ class JsonFile(OrderFile):
 
 def unwrap_orders(document: object) -> list[object]:
     """Return the orders in a document, which may be an API response such as `{"orders": [...]}`."""
-    if isinstance(document, Mapping) and "line_items" not in document:
-        document = next((document[key] for key in ("orders", "order", "data") if key in document), document)
-    return document if isinstance(document, list) else [document]
+    for keys in (("data",), ("orders", "order"), ("nodes", "edges")):
+        if isinstance(document, Mapping) and document.keys().isdisjoint(("line_items", "__parentId")):
+            if document.get("errors"):
+                raise CommandRefused("the API response reports errors, so it may lack data; repeat the request")
+            document = next((document[key] for key in keys if key in document), document)
+    orders = document if isinstance(document, list) else [document]
+    return [order.get("node", order) if isinstance(order, Mapping) else order for order in orders]
 
 
 def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
@@ -76,12 +90,8 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
         for index, order in enumerate(unwrap_orders(orjson.loads(document.raw.decode()))):
             if not isinstance(order, dict):
                 raise CommandRefused("each order must be a JSON object", field=location)
-            content = orjson.dumps(order)
-            yield (
-                repr((order.get("id") or (location, index), order.get("name"), order.get("order_key"))),
-                document.number,
-                content,
-            )
+            if key := _key(order, (location, index)):
+                yield key, document.number, orjson.dumps(order)
     except UnicodeDecodeError:
         raise CommandRefused(
             "the file is not UTF-8; pass its encoding, such as --encoding cp1252", field=location
@@ -98,10 +108,18 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
         ) from None
 
 
+def _key(order: dict[str, Any], position: object) -> str:
+    """Return what the versions and bulk rows of an order share, or "" for a bulk row of a nested connection."""
+    if (gid := str(order.get("__parentId", order.get("id")))).startswith(ORDER_GID):
+        return gid
+    return (
+        "" if "__parentId" in order else repr((order.get("id") or position, order.get("name"), order.get("order_key")))
+    )
+
+
 def _latest(record: bytes) -> dict[str, Any]:
     def updated_at(order: dict[str, Any]) -> float:
-        at = parse_date(str(order.get("updated_at") or order.get("date_modified_gmt")), UTC)
+        at = parse_date(str(order.get("updated_at") or order.get("updatedAt") or order.get("date_modified_gmt")), UTC)
         return at.timestamp() if at else 0
 
-    versions: list[dict[str, Any]] = orjson.loads(record)
-    return max(reversed(versions), key=updated_at)
+    return max(reversed(join_bulk_rows(orjson.loads(record))), key=updated_at)

@@ -15,7 +15,6 @@ from orderwright.application.imports.json_file import READERS, JsonFile
 from orderwright.application.imports.mapping import TableMapping, builtin_mapping
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.imports.order_file import NativeFile, OrderFile
-from orderwright.application.imports.shopify import GRAPHQL_NOT_SUPPORTED
 from orderwright.application.imports.spreadsheet_file import TableFile
 from orderwright.domain.errors import CommandRefused
 
@@ -52,8 +51,6 @@ def open_order_file(
                 is_xlsx = read_start(path).startswith(SIGNATURES)
                 text = XlsxLines(path, mapping.sheet if mapping else "") if is_xlsx else TextLines(path, encoding)
                 file = TableFile(text, mapping or _detect_mapping(text, shop), options, groups)
-            elif detected == "shopify-graphql" and shop != "orderwright":
-                raise CommandRefused(GRAPHQL_NOT_SUPPORTED, field=str(path))
             elif (shop or detected) in READERS:
                 file = JsonFile(path, shop or detected, encoding, options, groups)
             else:

@@ -14,8 +14,6 @@ from orderwright.application.imports.order_conversion import (
 from orderwright.application.imports.value_parsers import parse_currency
 from orderwright.domain.errors import CommandRefused
 
-GRAPHQL_NOT_SUPPORTED = "Shopify's GraphQL format is not supported; use the CSV export or JSON from the REST API"
-
 _FINANCIAL_STATUSES = {
     "paid": None,
     "authorized": None,  # Shopify captures the payment, often only on fulfillment
@@ -45,8 +43,6 @@ class ShopifyOrder(ExportedOrder):
         self._order = order
 
     def number(self) -> str:
-        if not self._order.has("line_items") and (self._order.has("lineItems") or "gid://" in self.internal_id()):
-            raise CommandRefused(GRAPHQL_NOT_SUPPORTED)
         self._order.require("name")
         return self._order.text("name")
 

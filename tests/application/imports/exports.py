@@ -4,12 +4,17 @@ import csv
 import json
 from pathlib import Path
 
+from hypothesis import strategies as st
+
 from orderwright.application.imports.mapping import parse_mapping
 from orderwright.application.imports.open_file import open_order_file
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.imports.preview import preview
 
 SAMPLES = Path(__file__).parent / "samples"
+DAMAGE = st.tuples(
+    st.integers(0, 9999), st.sampled_from([..., None, True, -1, 10**18, 0.5, "", "x", [], [1], {}, [{}]])
+)
 
 
 def read(path, mapping=None, encoding=None, rejects=None, **options):
@@ -67,3 +72,20 @@ def shopify_order(**changes):
         "shipping_lines": [{"title": "Tracked 48", **money("price", 4.95)}],
         "shipping_address": {"name": "Test Customer", **address, "province": "England", "country": "United Kingdom"},
     } | changes
+
+
+def damaged(document, position, value):
+    """Return a copy in which one value at any depth is replaced, or is removed if `value` is `...`."""
+
+    def places(part):
+        for key in part if isinstance(part, dict) else range(len(part)) if isinstance(part, list) else ():
+            yield part, key
+            yield from places(part[key])
+
+    copy = json.loads(json.dumps(document))
+    found = list(places(copy))
+    part, key = found[position % len(found)]
+    part[key] = value
+    if value is ...:
+        del part[key]
+    return copy

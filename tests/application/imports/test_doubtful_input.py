@@ -215,16 +215,6 @@ def test_a_long_sku_is_shortened_on_request():
     assert len(from_shopify(with_line(sku="x" * 70), sku_from_name=True).order["lines"][0]["sku"]) == 64
 
 
-def test_shopifys_graphql_format_is_named_as_the_cause(path):
-    order = {"id": "gid://shopify/Order/1", "name": "#1001"}
-    for document in (order, {"data": {"orders": {"nodes": [order]}}}):
-        path.write_text(json.dumps(document))
-        with pytest.raises(CommandRefused, match="GraphQL format is not supported"):
-            read(path)
-    with pytest.raises(Refusal, match="GraphQL format is not supported"):
-        from_shopify(order)
-
-
 def test_an_overlong_cell_is_reported_with_its_line(path):
     with pytest.raises(CommandRefused, match="line 2: a cell is too long"):
         read(write_rows(path, shopify_rows({"Notes": "x" * 131_073})))
