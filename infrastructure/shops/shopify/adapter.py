@@ -1,0 +1,196 @@
+"""The implementation of `ShopApi` for Shopify."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from functools import cached_property
+from typing import cast
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.imports.shopify_graphql import numeric_id
+from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
+from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison
+from orderwright.infrastructure.shops.platform import ShopContext
+from orderwright.infrastructure.shops.shopify import stock
+from orderwright.infrastructure.shops.shopify.client import API_VERSION, PAGE_INFO, Client, Model, Page
+from orderwright.infrastructure.shops.shopify.order_queries import read_orders
+from orderwright.infrastructure.shops.shopify.snapshot import Assignment, Time, snapshot
+
+_LIST = f"""query($search: String, $after: String) {{
+    orders(first: 250, query: $search, after: $after, sortKey: UPDATED_AT) {{
+        nodes {{ id updatedAt displayFulfillmentStatus }} {PAGE_INFO}
+    }}
+}}"""
+_LOCATIONS = f"""query($search: String, $after: String) {{
+    locations(first: 100, query: $search, after: $after) {{ nodes {{ id name }} {PAGE_INFO} }}
+}}"""
+_FULFILL = """mutation($fulfillment: FulfillmentInput!) {
+    fulfillmentCreate(fulfillment: $fulfillment) { fulfillment { id } userErrors { message } }
+}"""
+_SCOPES = "{ currentAppInstallation { accessScopes { handle } } }"
+_ADDRESSES = f"""{{
+    orders(first: 5, reverse: true) {{ nodes {{ email phone shippingAddress {{ name address1 zip }} }} {PAGE_INFO} }}
+}}"""
+
+_REQUIRED_SCOPES = (
+    "read_orders",
+    "write_merchant_managed_fulfillment_orders",
+    "read_products",
+    "read_locations",
+    "read_inventory",
+)
+_OPTIONAL_SCOPES = {
+    "read_all_orders": "Shopify hides an order 60 days after it was placed, even if it has not shipped",
+    "read_third_party_fulfillment_orders": "orders that a fulfillment service ships stay blocked until they have shipped",
+}
+
+
+class _Listed(Model, frozen=True):
+    id: str
+    updated_at: Time
+    display_fulfillment_status: str
+
+
+class _Location(Model, frozen=True):
+    id: str
+    name: str
+
+
+class _UserError(Model, frozen=True):
+    message: str
+
+
+class _Fulfilled(Model, frozen=True):
+    fulfillment: dict[str, str] | None
+    user_errors: list[_UserError]
+
+
+class _Scope(Model, frozen=True):
+    handle: str
+
+
+class _Installation(Model, frozen=True):
+    access_scopes: list[_Scope]
+
+
+class ShopifyApi:
+    """One location of a Shopify shop. Any method but `check` raises `Misconfigured` if the location is not clear."""
+
+    stock_includes_orders = True
+
+    def __init__(self, context: ShopContext) -> None:
+        self._name, self._settings = context.name, context.settings
+        self._client = Client(context)
+
+    def changes(self, since: datetime) -> Iterator[ChangePage]:
+        for page in self._list(since, ""):
+            yield ChangePage({numeric_id(order.id): order.updated_at for order in page}, self._client.now)
+
+    def open_orders(self) -> Iterator[ChangePage]:
+        for page in self._list(datetime(2000, 1, 1, tzinfo=UTC), " AND status:open"):
+            unshipped = [order for order in page if order.display_fulfillment_status != "FULFILLED"]
+            yield ChangePage({numeric_id(order.id): order.updated_at for order in unshipped}, self._client.now)
+
+    def read(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
+        # Shopify would refuse the whole query for one malformed ID, such as an order number from a CSV file.
+        valid = [each for each in dict.fromkeys(ids) if each.isascii() and each.isdigit()]
+        location, include_unpaid = self._location.id, self._settings.include_unpaid
+        orders = (snapshot(each, location, include_unpaid=include_unpaid) for each in read_orders(self._client, valid))
+        return {order.id: order for order in orders}
+
+    def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
+        left, lines = Counter(parcel.units), defaultdict[str, list[object]](list)
+        for assignment in cast("list[Assignment]", order.raw):
+            if (units := min(left[assignment.line], assignment.units)) > 0:
+                lines[assignment.fulfillment_order].append({"id": assignment.fulfillment_order_line, "quantity": units})
+                left[assignment.line] -= units
+        if any(left.values()) or not lines:  # without lines, Shopify would fulfill the whole order
+            raise Poison(
+                f"parcel {parcel.number} contains units that are not open for fulfillment at this location in Shopify; "
+                "they may be on hold, moved, removed or already fulfilled"
+            )
+        tracking = {"number": parcel.tracking, "company": parcel.carrier, "url": parcel.tracking_url}
+        fulfillment = {
+            "lineItemsByFulfillmentOrder": [
+                {"fulfillmentOrderId": part, "fulfillmentOrderLineItems": items} for part, items in lines.items()
+            ],
+            "trackingInfo": {name: value for name, value in tracking.items() if value} or None,
+            "notifyCustomer": notify,
+        }
+        result = self._client.call(_FULFILL, _Fulfilled, {"fulfillment": fulfillment})
+        if result.user_errors and not result.fulfillment:
+            raise Poison(f"Shopify refused the fulfillment: {result.user_errors[0].message[:200]!r}")
+        if result.user_errors or not result.fulfillment:
+            raise OutcomeUnknown("Shopify's response does not say whether it created the fulfillment")
+
+    def complete(self, order: OrderSnapshot) -> None:
+        """Do nothing, because Shopify completes an order with its last fulfillment."""
+
+    def products(self) -> Iterator[Product]:
+        return stock.products(self._client, self._location.id)
+
+    def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
+        return stock.set_stock(self._client, self._location.id, quantities)
+
+    def check(self) -> Iterator[Finding]:
+        try:
+            scopes = {scope.handle for scope in self._client.call(_SCOPES, _Installation).access_scopes}
+        except OrderwrightError as error:
+            yield Finding(check="credentials", state="fail", why=str(error), fix="check the shop's url and credentials")
+            return
+        yield Finding(check="credentials", state="ok", why="Shopify accepts them")
+        yield from self._check_scopes(scopes | {scope.replace("write_", "read_") for scope in scopes})
+        if (version := self._client.served_version) != API_VERSION:
+            why = f"Shopify serves version {version[:20]!r} instead of {API_VERSION}"
+            yield Finding(check="API version", state="warn", why=why, fix="upgrade Orderwright")
+        try:
+            yield Finding(check="location", state="ok", why=f"Orderwright ships for {self._location.name!r}")
+        except OrderwrightError as error:
+            yield Finding(check="location", state="fail", why=str(error), fix="check the shop's setting `location`")
+        yield self._check_addresses()
+
+    def _check_scopes(self, scopes: set[str]) -> Iterator[Finding]:
+        required = [*_REQUIRED_SCOPES, *["write_inventory"] * self._settings.publish_stock]
+        fix = "add {} to the app's scopes, release the new version and approve it in the shop"
+        if missing := ", ".join(scope for scope in required if scope not in scopes):
+            yield Finding(check="scopes", state="fail", why=f"the app lacks {missing}", fix=fix.format(missing))
+        else:
+            yield Finding(check="scopes", state="ok", why="the app has the required scopes")
+        for scope, effect in _OPTIONAL_SCOPES.items():
+            if scope not in scopes:
+                yield Finding(check="scopes", state="warn", why=f"without {scope}, {effect}", fix=fix.format(scope))
+
+    def _check_addresses(self) -> Finding:
+        check = "customer addresses"
+        try:
+            orders = self._client.call(_ADDRESSES, Page[dict[str, object]]).nodes
+        except OrderwrightError as error:
+            fix = "give the app access to protected customer data: name, address, email and phone"
+            return Finding(check=check, state="fail", why=str(error), fix=fix)
+        if any(order.get("shippingAddress") for order in orders):
+            return Finding(check=check, state="ok", why="the app can read them")
+        fix = "place a test order and check again"
+        return Finding(check=check, state="warn", why="no recent order has a shipping address to read", fix=fix)
+
+    def _list(self, since: datetime, condition: str) -> Iterator[list[_Listed]]:
+        def search(start: datetime) -> str:
+            return f"updated_at:>='{start.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}'{condition}"
+
+        # An order can be newer than its position in the search index, so resume at the oldest time of the page.
+        return self._client.pages(
+            _LIST, Page[_Listed], search(since), lambda page: search(min(order.updated_at for order in page))
+        )
+
+    @cached_property
+    def _location(self) -> _Location:
+        active = [each for page in self._client.pages(_LOCATIONS, Page[_Location], "", lambda _: "") for each in page]
+        wanted = self._settings.location.strip().casefold()
+        found = [
+            each
+            for each in active
+            if wanted in {"", each.name.strip().casefold(), each.id.casefold(), numeric_id(each.id)}
+        ]
+        if len(found) != 1:
+            names = ", ".join(f"{each.name!r} ({numeric_id(each.id)})" for each in active)
+            raise Misconfigured(f"shop {self._name}: set location to the name or ID of one active location: {names}")
+        return found[0]
