@@ -10,7 +10,7 @@ from orderwright.application.imports.value_parsers import parse_currency
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
-_STATUSES = {
+STATUSES = {
     "processing": set(),
     "on-hold": {SkipReason.UNPAID},
     # These checkouts were never completed, so they stay skipped when unpaid orders are included.
@@ -56,7 +56,7 @@ class WooCommerceOrder(ExportedOrder):
     def skip_reasons(self) -> set[SkipReason]:
         order = self._order
         order.require("status")
-        reasons = set(_STATUSES.get(order.text("status").lower().removeprefix("wc-"), {SkipReason.OTHER_STATUS}))
+        reasons = set(STATUSES.get(order.text("status").lower().removeprefix("wc-"), {SkipReason.OTHER_STATUS}))
         if order.array("refunds"):
             reasons.add(SkipReason.PARTIALLY_REFUNDED)
         if order.text("payment_method") == "cod":
@@ -83,7 +83,7 @@ class WooCommerceOrder(ExportedOrder):
             currency=currency,
             lines=[_line(item, currency) for item in order.children("line_items")],
             fees=[
-                (as_label(_plain(fee.text("name"))) or "Fee", fee.amount("total", currency))
+                (as_label(plain_text(fee.text("name"))) or "Fee", fee.amount("total", currency))
                 for fee in order.children("fee_lines")
             ]
             + [("Tax on discounts", self._negative_fee_tax(currency))],
@@ -113,7 +113,7 @@ class WooCommerceOrder(ExportedOrder):
             pickup=bool(methods) and not shipped,
             email=billing.text("email"),
             phone=shipping.text("phone") or billing.text("phone"),
-            note=_plain(order.text("customer_note")),
+            note=plain_text(order.text("customer_note")),
         )
 
     def _negative_fee_tax(self, currency: str) -> int:
@@ -131,13 +131,13 @@ def _line(item: JsonObject, currency: str) -> ExportedLine:
     ]
     return ExportedLine(
         sku=item.text("sku"),
-        name=_plain(item.text("name")),
+        name=plain_text(item.text("name")),
         quantity=item.quantity("quantity"),
         amount=amount,
         discount=max(item.amount("subtotal", currency) - amount, 0),
         tax=item.amount("total_tax", currency),
         line_id=item.text("id"),
-        text=_plain("; ".join(options)),
+        text=plain_text("; ".join(options)),
     )
 
 
@@ -152,8 +152,8 @@ def _address(address: JsonObject) -> dict[str, str]:
         "postal_code": address.text("postcode"),
         "country": address.text("country"),
     }
-    return {name: _plain(text) for name, text in parts.items()}
+    return {name: plain_text(text) for name, text in parts.items()}
 
 
-def _plain(html: str) -> str:
+def plain_text(html: str) -> str:
     return unescape(_HTML_TAG.sub("", html[:4000])).strip()

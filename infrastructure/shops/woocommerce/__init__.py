@@ -1,0 +1,1 @@
+"""The adapter for the WooCommerce REST API, version 3."""

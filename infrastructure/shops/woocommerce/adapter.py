@@ -1,0 +1,147 @@
+"""The `ShopApi` of WooCommerce."""
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+from typing import cast
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
+from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, Transient
+from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
+from orderwright.infrastructure.shops.platform import ShopContext
+from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, ProductKey, product_key
+from orderwright.infrastructure.shops.woocommerce.changes import changed_orders, orders_with_status
+from orderwright.infrastructure.shops.woocommerce.checks import check_shop
+from orderwright.infrastructure.shops.woocommerce.client import Client, Refused, Resource, error_code
+from orderwright.infrastructure.shops.woocommerce.shipments import from_note, meta_data, note_text
+from orderwright.infrastructure.shops.woocommerce.snapshots import FIELDS, META_KEYS, REPORTED, SUMMARY_FIELDS, snapshot
+
+
+class WooCommerceApi:
+    """One WooCommerce shop. WooCommerce has no rate limit of its own, so the adapter never waits."""
+
+    stock_includes_orders = False
+
+    def __init__(self, context: ShopContext) -> None:
+        self._settings = context.settings
+        self._client = Client(context)
+        self._catalog = Catalog(self._client)
+
+    def changes(self, since: datetime) -> Iterator[ChangePage]:
+        return changed_orders(self._client, since)
+
+    def open_orders(self) -> Iterator[ChangePage]:
+        return orders_with_status(self._client, {"processing", "on-hold", *self._settings.ship_statuses})
+
+    def read(self, ids: Sequence[str]) -> dict[str, OrderSnapshot]:
+        wanted, orders = [each for each in ids if re.fullmatch(r"[1-9][0-9]{0,17}", each)], dict[str, Resource]()
+        for status in ("any", "trash"):
+            missing = [each for each in wanted if each not in orders]
+            orders |= {str(order["id"]): order for order in self._list(missing, status)}
+        # Only a request for the order itself proves that it does not exist.
+        orders |= {each: order for each in wanted if each not in orders and (order := self._get(each))}
+        keys = set[ProductKey]()
+        for order in orders.values():
+            with suppress(CommandRefused):  # the snapshot reports it
+                keys.update(map(product_key, JsonObject(order).children("line_items")))
+        kinds = self._catalog.kinds(keys)
+        return {
+            each: snapshot(orders[each], self._settings, kinds, partial(self._related, each))
+            for each in wanted
+            if each in orders
+        }
+
+    def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
+        """Mark the order before adding the note, so that `read` looks for the note whenever it can exist."""
+        source, path = _source(order), f"/orders/{order.id}"
+        if not meta_data(source).has(REPORTED):
+            marked = self._client.post(path, {"meta_data": [{"key": REPORTED, "value": "1"}]}, _fields="id,meta_data")
+            if not meta_data(JsonObject(marked)).has(REPORTED):
+                raise Poison(f"the shop did not store the order's meta key {REPORTED}; a plugin may be removing it")
+        note = self._client.post(f"{path}/notes", {"note": note_text(source, parcel), "customer_note": notify})
+        if not from_note(JsonObject(note)):
+            raise Incident("the shop added the order note, but a plugin removed the HTML that identifies the parcel")
+
+    def complete(self, order: OrderSnapshot) -> None:
+        """Complete an open order, and undo that if its status changed just before.
+
+        WooCommerce accepts any status change and has no conditional update. An empty update in the same batch returns
+        the status that the second update replaces.
+        """
+        current = self._get(order.id) if order.status == "open" else None
+        if not current or _essentials(JsonObject(current)) != _essentials(_source(order)):
+            return
+        changes: list[Resource] = [{"id": current["id"]}, {"id": current["id"], "status": "completed"}]
+        before, after = self._client.update("/orders", changes)
+        if code := error_code(after.get("error")):
+            raise Poison(f"the shop refused to complete the order ({code})")
+        if before.get("status") not in (None, "completed", *self._settings.ship_statuses):
+            self._restore(order.id, before["status"])
+        elif after.get("status") == current["status"]:
+            raise Poison("the shop did not complete the order; a plugin may be preventing it")
+
+    def products(self) -> Iterator[Product]:
+        return self._catalog.products()
+
+    def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
+        return self._catalog.set_stock(quantities)
+
+    def check(self) -> Iterator[Finding]:
+        return check_shop(self._client, self._settings)
+
+    def _restore(self, order: str, status: str) -> None:
+        try:
+            if status == "trash":
+                self._client.post(f"/orders/{order}", {}, _method="DELETE", _fields="id")
+            else:
+                self._client.post(f"/orders/{order}", {"status": status}, _fields="id")
+        except (Transient, Poison) as error:
+            raise Incident(
+                f"the order got the status {status!r} in the shop just before Orderwright completed it, and restoring "
+                f"that status failed; set it again in the shop ({error})"
+            ) from error
+
+    def _list(self, ids: Sequence[str], status: str) -> list[Resource]:
+        """List orders, in smaller parts if the reply is too large. `_get` handles an order that is too large alone."""
+        try:
+            query = {"include": ",".join(ids), "status": status, "include_meta": META_KEYS, "_fields": FIELDS}
+            return self._client.page("/orders", 0, **query).items if ids else []
+        except OutcomeUnknown as error:
+            if BODY_TOO_LARGE not in error.reason:
+                raise
+        half = len(ids) // 2
+        return self._list(ids[:half], status) + self._list(ids[half:], status) if half else []
+
+    def _get(self, order: str, fields: str = FIELDS) -> Resource | None:
+        try:
+            return self._client.get(f"/orders/{order}", include_meta=META_KEYS, _fields=fields)
+        except Refused as error:
+            if error.code != "woocommerce_rest_shop_order_invalid_id":
+                raise
+            return None
+        except OutcomeUnknown as error:
+            if BODY_TOO_LARGE not in error.reason or fields == SUMMARY_FIELDS:
+                raise
+            return self._get(order, SUMMARY_FIELDS)
+
+    def _related(self, order: str, name: str) -> list[JsonObject]:
+        path = f"/orders/{order}/{name}"
+        if name == "refunds":
+            items = list(self._client.all(path, _fields="id,amount,line_items,shipping_lines"))
+        else:  # these lists have no pages
+            items = sorted(self._client.page(path).items, key=lambda item: item["id"])
+        return [JsonObject(item, f"{name}.") for item in items]
+
+
+def _source(order: OrderSnapshot) -> JsonObject:
+    return cast("JsonObject", order.raw)
+
+
+def _essentials(order: JsonObject) -> list[object]:
+    """Return what staff can change. The modification time would miss a change within the same second."""
+    lines = [(line.text("id"), line.text("quantity")) for line in order.children("line_items")]
+    return [lines, *map(order.values.get, ("status", "total", "refunds", "shipping"))]

@@ -1,0 +1,162 @@
+"""Products and variations: what order lines refer to, and their stock."""
+
+import time
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Literal, NamedTuple, TypeVar
+
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.woocommerce import plain_text
+from orderwright.application.shops.api import Product, StockResult
+from orderwright.domain.errors import Poison
+from orderwright.infrastructure.shops.woocommerce.client import PAGE_SIZE, Client, NoRoute, Resource, error_code
+
+T = TypeVar("T")
+Kind = Literal["physical", "virtual", "unidentified"]
+"""`unidentified` is a variation that was deleted or has no SKU. WooCommerce then reports the parent's SKU."""
+
+_FIELDS = "id,parent_id,type,name,sku,virtual,manage_stock,stock_quantity"
+_CACHE_S, _CACHE_SIZE = 60, 10_000
+# The reply to a batch contains whole products, and a sale between the check and the write is overwritten.
+_STOCK_BATCH = 20
+
+
+class ProductKey(NamedTuple):
+    """What an order line says about its product. An ID of 0 means none."""
+
+    product: int
+    variation: int
+    sku: str
+
+
+def product_key(line: JsonObject) -> ProductKey:
+    product, variation = (line.values.get(key) for key in ("product_id", "variation_id"))
+    return ProductKey(
+        product if isinstance(product, int) else 0, variation if isinstance(variation, int) else 0, line.text("sku")
+    )
+
+
+class Catalog:
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._kinds: dict[ProductKey, Kind] = {}
+        self._expires = 0.0
+        self._lists_all_variations = True
+
+    def kinds(self, keys: set[ProductKey]) -> dict[ProductKey, Kind]:
+        """Classify the products of order lines. An unidentified one is not cached, so a correction counts at once."""
+        if time.monotonic() > self._expires or len(self._kinds) > _CACHE_SIZE:
+            self._kinds, self._expires = {}, time.monotonic() + _CACHE_S
+        kinds = {key: self._kinds[key] for key in keys if key in self._kinds}
+        for batch in _batches(sorted(keys - kinds.keys()), PAGE_SIZE):
+            found: dict[int, Resource] = {}
+            for status in ("any", "trash"):
+                if ids := {key.product for key in batch} - {0, *found}:
+                    found |= self._find("/products", ids, status=status)
+            variations = {key.variation: key.product for key in batch if key.variation and key.product in found}
+            found |= {item["id"]: item for item in self._variations({*variations.values()}, include=_join(variations))}
+            kinds |= {key: _kind(key, found) for key in batch}
+        self._kinds |= {key: kind for key, kind in kinds.items() if kind != "unidentified"}
+        return kinds
+
+    def products(self) -> Iterator[Product]:
+        for page in self._client.pages("/products", status="publish", _fields=_FIELDS):
+            parents = {item["id"]: item for item in page.items if _is_variable(item)}
+            for item in page.items:
+                if not (item["id"] in parents or item.get("virtual") or item.get("type") in ("grouped", "external")):
+                    yield _product(item, None)
+            for item in self._variations(parents, status="publish"):
+                if not item.get("virtual") and item.get("parent_id") in parents:
+                    yield _product(item, parents[item["parent_id"]])
+
+    def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
+        results: list[StockResult] = ["changed"] * len(quantities)
+        by_path = defaultdict[str, list[tuple[int, int]]](list)
+        for index, (product, _) in enumerate(quantities):
+            if isinstance(product.raw, _Location) and product.quantity is not None:
+                by_path[product.raw.path].append((index, product.raw.id))
+            else:
+                results[index] = Poison("the shop does not count this product separately; turn on its Manage stock")
+        for path, entries in by_path.items():
+            for batch in _batches(entries, _STOCK_BATCH):
+                try:
+                    current = self._find(path, [product for _, product in batch])
+                    writes = {
+                        index: {"id": product, "stock_quantity": quantities[index][1]}
+                        for index, product in batch
+                        if _quantity(current.get(product, {})) == quantities[index][0].quantity
+                    }
+                    replies = self._client.update(path, list(writes.values())) if writes else []
+                    for index, reply in zip(writes, replies, strict=True):
+                        results[index] = _stock_result(reply, quantities[index][1])
+                except Poison as error:
+                    for index, _ in batch:
+                        results[index] = error
+        return results
+
+    def _find(self, path: str, ids: Iterable[int], status: str = "any") -> dict[int, Resource]:
+        return {item["id"]: item for item in self._client.all(path, include=_join(ids), status=status, _fields=_FIELDS)}
+
+    def _variations(self, parents: Collection[int], **query: str) -> Iterator[Resource]:
+        if parents and self._lists_all_variations:
+            try:
+                yield from self._client.all("/variations", parent=_join(parents), _fields=_FIELDS, **query)
+            except NoRoute:  # older versions list only the variations of one product
+                self._lists_all_variations = False
+        if not self._lists_all_variations:
+            for parent in parents:
+                for item in self._client.all(f"/products/{parent}/variations", _fields=_FIELDS, **query):
+                    yield item | {"parent_id": parent}
+
+
+class _Location(NamedTuple):
+    path: str
+    id: int
+
+
+def _kind(key: ProductKey, found: dict[int, Resource]) -> Kind:
+    product = found.get(key.product, {})
+    if found.get(key.variation or key.product, {}).get("virtual"):
+        return "virtual"
+    if key.variation:
+        return "physical" if product and key.sku != _sku(product) else "unidentified"
+    return "unidentified" if _is_variable(product) else "physical"
+
+
+def _product(item: Resource, parent: Resource | None) -> Product:
+    return Product(
+        sku="" if parent and _sku(parent) == _sku(item) else _sku(item),
+        name=plain_text(" - ".join(str(each["name"]) for each in (parent, item) if each and each.get("name"))),
+        quantity=_quantity(item),
+        raw=_Location(f"/products/{parent['id']}/variations" if parent else "/products", item["id"]),
+    )
+
+
+def _stock_result(reply: Resource, quantity: int) -> StockResult:
+    if code := error_code(reply.get("error")):
+        return Poison(f"the shop refused the quantity ({code})")
+    if _quantity(reply) != quantity:
+        return Poison("the shop ignored the quantity; check that stock management is on, and that no plugin sets stock")
+    return "written"
+
+
+def _quantity(item: Resource) -> int | None:
+    """A variation that uses its parent's stock has the text "parent" in `manage_stock`."""
+    quantity = item.get("stock_quantity") or 0
+    return quantity if item.get("manage_stock") is True and isinstance(quantity, int) else None
+
+
+def _sku(item: Resource) -> str:
+    return str(item.get("sku") or "").strip()
+
+
+def _is_variable(item: Resource) -> bool:
+    return "variable" in str(item.get("type"))
+
+
+def _join(ids: Iterable[int]) -> str:
+    return ",".join(map(str, ids))
+
+
+def _batches(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
+    return (items[start : start + size] for start in range(0, len(items), size))

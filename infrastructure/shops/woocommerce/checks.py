@@ -1,0 +1,92 @@
+"""Check a WooCommerce shop's credentials and settings without changing anything."""
+
+from collections.abc import Callable, Iterator
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.domain.errors import Poison, Transient
+from orderwright.infrastructure.shops.woocommerce.client import Client, Refused
+
+Problem = tuple[str, str] | None
+"""What is wrong, and how to fix it."""
+
+
+def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
+    checks: list[tuple[str, Callable[[Client, ShopSettings], Problem], str]] = [
+        ("connection", _connection, "the REST API accepts the key"),
+        ("write permission", _write_permission, "the key may change orders"),
+        ("order statuses", _statuses, "the shop has every status in ship_statuses"),
+        ("emails", _emails, "the shop's emails match the setting emails"),
+    ]
+    if settings.publish_stock:
+        checks.append(("stock management", _stock, "the shop manages stock"))
+    if settings.webhook_secret:
+        checks.append(("webhooks", _webhooks, "the shop's order webhooks are active"))
+    for name, check, success in checks:
+        try:
+            problem = check(client, settings)
+        except (Transient, Poison) as error:
+            why, _, fix = str(error).partition("; ")
+            problem = why, fix or "check url, and that the shop is running"
+        if not problem:
+            yield Finding(check=name, state="ok", why=success)
+            continue
+        is_minor = name in {"emails", "webhooks"}
+        yield Finding(check=name, state="warn" if is_minor else "fail", why=problem[0], fix=problem[1])
+        if name == "connection":
+            return
+
+
+def _connection(client: Client, _settings: ShopSettings) -> Problem:
+    client.page("/orders", per_page=1, _fields="id")
+    return None
+
+
+def _write_permission(client: Client, _settings: ShopSettings) -> Problem:
+    client.request("/orders/batch", {}, {"update": []})
+    return None
+
+
+def _statuses(client: Client, settings: ShopSettings) -> Problem:
+    for status in settings.ship_statuses:
+        try:
+            client.page("/orders", status=status, per_page=1, _fields="id")
+        except Refused:
+            return f"the shop has no order status {status!r}", "correct ship_statuses; omit the prefix wc-"
+    return None
+
+
+def _emails(client: Client, settings: ShopSettings) -> Problem:
+    by_shop, place = settings.emails == "shop", "under WooCommerce > Settings > Emails"
+    if _is_on(client, "email_customer_completed_order/enabled") != by_shop:
+        if by_shop:
+            return 'the email "Completed order" is off', f'turn it on {place}, or set emails = "orderwright"'
+        return 'the shop also sends its email "Completed order"', f'turn it off {place}, or set emails = "shop"'
+    if by_shop and not _is_on(client, "email_customer_note/enabled"):
+        return 'the email "Customer note" is off, so customers get no tracking number', f"turn it on {place}"
+    return None
+
+
+def _stock(client: Client, _settings: ShopSettings) -> Problem:
+    if _is_on(client, "products/woocommerce_manage_stock"):
+        return None
+    return "stock management is off", "turn on Manage stock under WooCommerce > Settings > Products > Inventory"
+
+
+def _webhooks(client: Client, _settings: ShopSettings) -> Problem:
+    hooks = [hook for hook in client.page("/webhooks", _fields="id,topic,status").items if _is_for_orders(hook)]
+    place = "under WooCommerce > Settings > Advanced > Webhooks"
+    if disabled := ", ".join(str(hook["id"]) for hook in hooks if hook.get("status") == "disabled"):
+        return f"the shop has disabled order webhooks (ID {disabled})", f"activate those for Orderwright {place}"
+    if not any(hook.get("status") == "active" for hook in hooks):
+        return "the shop has no active order webhook", f"add the topics Order created and Order updated {place}"
+    return None
+
+
+def _is_for_orders(hook: dict[str, object]) -> bool:
+    return str(hook.get("topic")).startswith("order.")
+
+
+def _is_on(client: Client, setting: str) -> bool:
+    reply, _ = client.request(f"/settings/{setting}", {})
+    return isinstance(reply, dict) and reply.get("value") == "yes"

@@ -1,0 +1,64 @@
+"""The order notes that report parcels, and the shipments that staff record in the shop."""
+
+import re
+from collections import Counter
+from html import escape
+from urllib.parse import quote, unquote
+
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.woocommerce import plain_text
+from orderwright.application.shops.api import ParcelReport, Shipment
+
+# The attribute holds the parcel number, the units by line ID, the carrier and the tracking number.
+_REPORT = re.compile(r'<span data-orderwright="(\d{1,9})/((?:\d{1,18}x\d{1,9},?)+)/([^"/]*)/([^"/]*)"')
+
+
+def note_text(order: JsonObject, parcel: ParcelReport) -> str:
+    """Return HTML without words of its own, because the customer's language is unknown."""
+    names = {line.text("id"): plain_text(line.text("name")) for line in order.children("line_items")}
+    rows = [f"{parcel.carrier} {parcel.tracking}".strip(), parcel.tracking_url]
+    rows += [f"{quantity} \N{MULTIPLICATION SIGN} {names.get(line, line)}" for line, quantity in parcel.units.items()]
+    text = escape("\n".join(filter(None, rows))).replace("\\", "&#92;")  # WordPress removes backslashes
+    units = ",".join(f"{line}x{quantity}" for line, quantity in parcel.units.items())
+    data = f"{parcel.number}/{units}/{quote(parcel.carrier, safe='')}/{quote(parcel.tracking, safe='')}"
+    return f'<span data-orderwright="{data}">{text}</span>'
+
+
+def from_note(note: JsonObject) -> Shipment | None:
+    if not (match := _REPORT.search(note.text("note"))):
+        return None
+    return Shipment(
+        id=f"note-{note.text('id')}",
+        parcel=int(match[1]),
+        units={line: int(quantity) for line, quantity in re.findall(r"(\d+)x(\d+)", match[2])},
+        carrier=unquote(match[3]),
+        tracking=unquote(match[4]),
+    )
+
+
+def from_fulfillment(fulfillment: JsonObject) -> Shipment | None:
+    """Read one of WooCommerce's order fulfillments, unless it is a draft or was deleted."""
+    if not fulfillment.flag("is_fulfilled") or fulfillment.has("date_deleted"):
+        return None
+    meta, units = meta_data(fulfillment), Counter[str]()
+    for item in meta.children("_items"):
+        units[item.text("item_id")] += item.quantity("qty")
+    return Shipment(
+        id=f"fulfillment-{fulfillment.text('id')}",
+        tracking=meta.text("_tracking_number"),
+        carrier=meta.text("_provider_name", "_shipment_provider"),
+        units=dict(units),
+    )
+
+
+def from_tracking_item(item: JsonObject) -> Shipment:
+    """Read an entry of the Shipment Tracking extension, which does not record units."""
+    return Shipment(
+        id=f"tracking-{item.text('tracking_id', 'tracking_number')}",
+        tracking=item.text("tracking_number"),
+        carrier=item.text("tracking_provider", "custom_tracking_provider"),
+    )
+
+
+def meta_data(owner: JsonObject) -> JsonObject:
+    return JsonObject({entry.text("key"): entry.values.get("value") for entry in owner.children("meta_data")})

@@ -1,0 +1,172 @@
+"""Convert a WooCommerce order to a snapshot."""
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+from orderwright.application.imports.amount_inference import ExportedAmounts
+from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.order_conversion import SkipReason
+from orderwright.application.imports.value_parsers import parse_currency, parse_quantity
+from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder
+from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.shops.api import OrderSnapshot, Shipment
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.shop_connection import ShopLine, ShopStatus
+from orderwright.infrastructure.shops.woocommerce import shipments
+from orderwright.infrastructure.shops.woocommerce.catalog import Kind, ProductKey, product_key
+from orderwright.infrastructure.shops.woocommerce.client import NoRoute, Resource
+from orderwright.infrastructure.shops.woocommerce.shipments import meta_data
+
+REPORTED = "_orderwright_notes"
+"""The meta key of orders whose notes may report parcels. It saves a request for the notes of every other order."""
+META_KEYS = f"{REPORTED},_wcpay_mode,_fulfillment_status,_wc_shipment_tracking_items"
+SUMMARY_FIELDS = "id,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
+FIELDS = (
+    f"{SUMMARY_FIELDS},parent_id,shipping_total,shipping_tax,total_tax,billing,shipping,customer_note,line_items,"
+    "shipping_lines,fee_lines,refunds,gift_cards,pw_gift_cards_redeemed"
+)
+
+Related = Callable[[str], list[JsonObject]]
+"""Fetches the order's `notes`, `refunds` or `fulfillments`."""
+
+_STATUSES: dict[str, tuple[ShopStatus, str]] = {
+    "pending": ("unpaid", "waiting for payment in the shop"),
+    "failed": ("unpaid", "unpaid, because its payment failed"),
+    "on-hold": ("unpaid", "on hold in the shop"),
+    "cancelled": ("cancelled", ""),
+    "refunded": ("refunded", ""),
+    "trash": ("trashed", ""),
+    **dict.fromkeys(("checkout-draft", "auto-draft", "draft"), ("ignored", "a draft")),
+}
+
+
+def snapshot(
+    order: Resource, settings: ShopSettings, kinds: Mapping[ProductKey, Kind], related: Related
+) -> OrderSnapshot:
+    """Return the snapshot. If part of the order is unreadable, it has the other parts and `exported` raises."""
+    source, name = JsonObject(order), str(order.get("status"))
+    exported, on_delivery = _ConnectedOrder(source, kinds), order.get("payment_method") == "cod"
+    status, reason = _status(name, settings, on_delivery=on_delivery)
+    with suppress(CommandRefused):
+        if SkipReason.TEST in exported.skip_reasons():
+            status, reason = "ignored", "a test order"
+    result = OrderSnapshot(
+        id=str(order["id"]),
+        created_at=_time(order.get("date_created_gmt"), order.get("date_modified_gmt")),
+        updated_at=modified_at(order),
+        status=status,
+        reason=reason,
+        needs_attention=status == "blocked",
+        exported=exported,
+        lines=(),
+        currency=str(order.get("currency")),
+        # WooCommerce also sets the payment date when an order with cash on delivery is completed.
+        collected=not on_delivery and (bool(order.get("date_paid_gmt")) or name in {"processing", "completed"}),
+        raw=source,
+    )
+    try:
+        result = replace(result, shipments=_shipments(source, related))
+        result = replace(result, reserved=_reserved(source, kinds))
+        result = replace(result, **_lines_and_refunds(source, kinds, related))
+    except CommandRefused as error:
+        exported.problem = error
+    return result
+
+
+def modified_at(order: Resource) -> datetime:
+    return _time(order.get("date_modified_gmt"), order.get("date_created_gmt"))
+
+
+class _ConnectedOrder(WooCommerceOrder):
+    """An order with what the catalog says about its products."""
+
+    def __init__(self, order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> None:
+        super().__init__(order)
+        self._kinds = kinds
+        self.problem: CommandRefused | None = None
+
+    def amounts(self) -> ExportedAmounts:
+        if self.problem:
+            raise self.problem
+        amounts = super().amounts()
+        for index, (line, item) in enumerate(zip(amounts.lines, self._order.children("line_items"), strict=True)):
+            kind = self._kinds.get(product_key(item))
+            line.digital = kind == "virtual"
+            if kind == "unidentified" or not (line.sku or line.digital):
+                raise CommandRefused(
+                    "is missing, or is the SKU of the parent product; give the product or variation its own SKU in the "
+                    "shop, or replace the line if it was deleted",
+                    field=f"lines[{index}].sku",
+                )
+        return amounts
+
+
+def _status(name: str, settings: ShopSettings, *, on_delivery: bool) -> tuple[ShopStatus, str]:
+    if name in settings.ship_statuses:
+        if on_delivery and not settings.include_unpaid:
+            return "blocked", "to be paid on delivery; set include_unpaid = true to ship such orders"
+        return "open", ""
+    if SkipReason.FULFILLED in STATUSES.get(name, ()):
+        return "completed", ""
+    if SkipReason.PARTIALLY_FULFILLED in STATUSES.get(name, ()):
+        return "blocked", "marked as partly shipped in the shop"
+    return _STATUSES.get(name, ("unpaid", f"in the status {name[:40]!r}, which is not in ship_statuses"))
+
+
+def _shipments(order: JsonObject, related: Related) -> list[Shipment]:
+    meta, found = meta_data(order), list[Shipment | None]()
+    if meta.has(REPORTED):
+        found += map(shipments.from_note, related("notes"))
+    if meta.text("_fulfillment_status") in {"fulfilled", "partially_fulfilled"}:
+        try:
+            found += map(shipments.from_fulfillment, related("fulfillments"))
+        except NoRoute:  # the feature was turned off later
+            found.append(Shipment(id="fulfillment"))
+    found += map(shipments.from_tracking_item, meta.children("_wc_shipment_tracking_items"))
+    return [shipment for shipment in found if shipment]
+
+
+def _reserved(order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> dict[str, int]:
+    reserved = Counter[str]()
+    for item in order.children("line_items"):
+        if kinds.get(product_key(item)) == "physical" and (meta := meta_data(item)).has("_reduced_stock"):
+            reserved[item.text("sku")] += meta.quantity("_reduced_stock")
+    return {sku: units for sku, units in reserved.items() if sku and units}
+
+
+def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], related: Related) -> dict[str, Any]:
+    if "line_items" not in order.values:
+        raise CommandRefused(
+            "the order is larger than 1 MiB, or the shop does not list its lines; split it in the shop"
+        )
+    currency, units = parse_currency(order.text("currency")), Counter[str]()
+    refunds = related("refunds") if order.array("refunds") else []
+    for item in [item for refund in refunds for item in refund.children("line_items")]:
+        quantity = parse_quantity(item.text("quantity").removeprefix("-"), "refunds.quantity", ".")
+        units[meta_data(item).text("_refunded_item_id")] += quantity
+    itemized = [refund for refund in refunds if refund.array("line_items") or refund.array("shipping_lines")]
+    return {
+        "refunded": sum(refund.amount("amount", currency) for refund in refunds),
+        "itemized": sum(refund.amount("amount", currency) for refund in itemized),
+        "lines": [
+            ShopLine(
+                id=item.text("id"),
+                sku="" if kind == "unidentified" else item.text("sku"),
+                quantity=quantity,
+                refunded=min(units[item.text("id")], quantity),
+            )
+            for item in order.children("line_items")
+            if (kind := kinds.get(product_key(item))) != "virtual" and (quantity := item.quantity("quantity"))
+        ],
+    }
+
+
+def _time(*candidates: object) -> datetime:
+    for text in candidates:
+        with suppress(ValueError):
+            return datetime.fromisoformat(str(text)).replace(tzinfo=UTC)
+    return datetime.fromtimestamp(0, UTC)
