@@ -3,6 +3,7 @@
 Each error must show whether the request may have taken effect. Only a complete, valid response counts as a result.
 """
 
+import gc
 import json
 import socket
 import ssl
@@ -12,6 +13,7 @@ from contextlib import ExitStack, closing, contextmanager
 from datetime import timedelta
 from typing import Any
 
+import httptools
 import pytest
 
 from orderwright.application.concurrency.greenlets import GreenletScheduler
@@ -27,6 +29,7 @@ from orderwright.domain.outside import (
 )
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http import HttpPaymentGateway
+from orderwright.infrastructure.postgres.projections.session import garbage_collector_paused
 from tests.contracts.gateways import authorization, capture, pick
 from tests.greenlet_future import submit_greenlet
 from tests.infrastructure.gateways.scripted_server import (
@@ -476,6 +479,16 @@ def used_pool(*scripts: Callable[[Peer], object]) -> Iterator[tuple[ConnectionPo
 def test_a_get_is_repeated_if_a_reused_connection_closes_without_a_response(close: Callable[[Peer], object]) -> None:
     with used_pool(close, respond_with(http_response(b"again"))) as (pool, _):
         assert run_call(lambda: pool.get("/x")).body == b"again"
+
+
+def test_a_response_is_freed_without_the_garbage_collector() -> None:
+    def parsers() -> int:
+        return sum(type(item) is httptools.HttpResponseParser for item in gc.get_objects())
+
+    with garbage_collector_paused():
+        before = parsers()
+        with used_pool(respond_with()):
+            assert parsers() == before
 
 
 def test_a_get_is_repeated_only_once() -> None:
