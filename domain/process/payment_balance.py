@@ -77,6 +77,8 @@ def unexplained_external_refunds(view: OrderView, currency: str) -> int:
     The known purposes are to return a rejected payment, to pay a refund that had failed, and to pay for a return.
     """
     payment = view.payment
+    if not (payment.external_refunds or payment.disputes):
+        return 0
     explained = payment.returned_credit(currency) + payment.replaced_refunds(currency).total()
     explained += sum(credit.deducted_external for credit in view.returns.credits if credit.amount.currency == currency)
     return max(0, payment.refunded_externally(currency) + payment.taken_back(currency) - explained)

@@ -54,4 +54,4 @@ def to_refund(view: OrderView, value: int) -> int:
 
 def _shortfall(view: OrderView, value: int) -> int:
     taken_back = unexplained_external_refunds(view, value_paid(view).currency)
-    return max(0, min(taken_back, value - to_charge(view, value) - balance(view).kept))
+    return taken_back and max(0, min(taken_back, value - to_charge(view, value) - balance(view).kept))

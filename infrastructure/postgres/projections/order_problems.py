@@ -45,7 +45,8 @@ class Attention(Projection):
     def _refresh(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> None:
         arguments = {"orders": order_ids, "up_to": up_to}
         histories, streams = defaultdict[str, list[RecordedEvent]](list), StreamNameCache()
-        for position, stream, version, name, schema, data, at in store.execute(_SQL["histories"], arguments):
+        stored = store.execute(_SQL["histories"], arguments, binary=True)
+        for position, stream, version, name, schema, data, at in stored:
             event = codec.decode(name, schema, data)
             histories[streams[stream][1]].append(
                 RecordedEvent(
