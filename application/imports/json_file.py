@@ -71,7 +71,7 @@ def unwrap_orders(document: object) -> list[object]:
     """Return the orders in a document, which may be an API response such as `{"orders": [...]}`."""
     for keys in (("data",), ("orders", "order"), ("nodes", "edges")):
         if isinstance(document, Mapping) and document.keys().isdisjoint(("line_items", "__parentId")):
-            if document.get("errors"):
+            if isinstance(errors := document.get("errors"), list) and errors:  # the GraphQL form
                 raise CommandRefused("the API response reports errors, so it may lack data; repeat the request")
             document = next((document[key] for key in keys if key in document), document)
     orders = document if isinstance(document, list) else [document]

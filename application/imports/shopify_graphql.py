@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from functools import cached_property
 from typing import Any
 
@@ -226,10 +227,11 @@ def _taxes(line: JsonObject) -> list[dict[str, object]]:
 
 
 def _grams(weight: JsonObject) -> int | None:
-    value = weight.values.get("value")
-    if isinstance(value, int | float) and 0 < value < 10**9:
-        return round(value * _GRAMS.get(weight.text("unit"), 0))
-    return None
+    if not weight.has("value"):
+        return None
+    with suppress(KeyError, ValueError, OverflowError):
+        return round(float(weight.text("value")) * _GRAMS[weight.text("unit").upper()])
+    raise CommandRefused(f"must be a number with one of the units {', '.join(_GRAMS)}", field="lineItems.weight")
 
 
 def _address(address: JsonObject) -> dict[str, str]:

@@ -175,9 +175,12 @@ def snapshot(document: dict[str, Any], location: str, *, include_unpaid: bool) -
         shipped.update(shipment.units)
     for assignment in assignments:
         assigned[assignment.line] += assignment.units
-    # A return lowers `currentQuantity`, so that counts only if fulfillment orders are missing or hidden from the app.
+    # `currentQuantity` alone would miscount after a return. Fulfillment orders alone can be missing or hidden from the
+    # app, and can still list units that were refunded without restocking.
     unshipped = {
-        key: 0 if order.cancelled_at else max(assigned[key], line.current_quantity - shipped[key])
+        key: 0
+        if order.cancelled_at
+        else min(line.current_quantity, max(assigned[key], line.current_quantity - shipped[key]))
         for key, line in lines.items()
     }
     payment, financial_status = _payment(order), order.display_financial_status
@@ -190,9 +193,9 @@ def snapshot(document: dict[str, Any], location: str, *, include_unpaid: bool) -
     elif any(unshipped.values()):
         verdict = _unshipped_verdict(
             order,
-            assignments,
+            [each for each in assignments if unshipped[each.line]],
             payment._replace(is_paid=True) if include_unpaid and financial_status == "PENDING" else payment,
-            is_routed=sum(unshipped.values()) == assigned.total(),
+            is_routed=all(units <= assigned[key] for key, units in unshipped.items()),
         )
     else:
         is_refunded = payment.is_refunded and any(line.quantity > shipped[key] for key, line in lines.items())

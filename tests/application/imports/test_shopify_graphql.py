@@ -73,6 +73,7 @@ def test_an_incomplete_file_is_rejected_with_the_cause(load):
             load(*documents)
     with pytest.raises(Refusal, match="lineItems: has more pages"):
         from_shopify(ORDER | {"lineItems": ORDER["lineItems"] | {"pageInfo": {"hasNextPage": True}}})
+    assert "lineItems.weight" in str(load(*BULK[:2], BULK[2] | {"weight": {"unit": "STONES", "value": "1"}}))
     assert "lists only 1 of 3 units" in str(load(*BULK[:2]))
     assert "lists only 0 of 3 units" in str(load(BULK[0]))
 

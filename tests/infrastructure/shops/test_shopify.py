@@ -34,7 +34,7 @@ from tests.servers.shopify.store import STORE, WAREHOUSE, Refund
 def fake():
     with closing(FakeShopify()) as shop:
         for sku in ("CUP", "TEA"):
-            shop.add_product(sku, stock=1000)
+            shop.add_product(sku, stock=10_000)
         shop.add_product("EBOOK", stock=None, virtual=True)
         yield shop
 
@@ -58,6 +58,12 @@ def parcel(order, tracking="T1", **units):
 
 def listed(pages):
     return [order for page in pages for order in page.orders]
+
+
+def refund_without_restocking(fake, order):
+    fake.refund(order, amount=fake.orders[order].total)
+    for line in fake.orders[order].lines.values():
+        line.removed = line.quantity
 
 
 def test_an_order_is_read_shipped_in_parcels_and_refunded(fake, connect):
@@ -127,6 +133,7 @@ def test_each_situation_in_the_shop_has_its_status(fake, connect):
         ([fake.ship], "completed", 0),
         ([fake.ship, lambda order: fake.refund(order, {"CUP": 1, "TEA": 1}, amount=490)], "completed", 0),
         ([lambda order: fake.refund(order, {"CUP": 1, "TEA": 1}, amount=490)], "refunded", 0),
+        ([lambda order: refund_without_restocking(fake, order)], "refunded", 2),
         ([fake.cancel], "cancelled", 0),
     ]
     ids = [fake.checkout({"CUP": 1, "TEA": 1}) for _ in cases]
@@ -138,7 +145,8 @@ def test_each_situation_in_the_shop_has_its_status(fake, connect):
     assert found == [case[1:] for case in cases]
     pending, added = connect(include_unpaid=True).read(ids[3:5]).values()
     assert (pending.status, pending.collected, added.status, added.collected) == ("open", False, "unpaid", True)
-    assert {order.id for order in orders if order.reserved} <= set(listed(connect().open_orders())) - {ids[-1]}
+    assert {order.id for order in orders if order.reserved} <= set(listed(connect().open_orders()))
+    assert ids[-1] not in listed(connect().open_orders())
 
 
 def test_a_large_order_is_read_completely_even_if_it_changes_between_pages(fake, connect):
@@ -201,14 +209,14 @@ def test_stock_is_compared_and_set_item_by_item(fake, connect, monkeypatch):
     fake.variants["S2"].status = "DRAFT"
     api, order = connect(), fake.checkout({"CUP": 2, "TEA": 1})
     products = {product.sku: product for product in api.products()}
-    assert (len(products), products["CUP"].quantity, products["S0"].quantity) == (161, 1000, None)
+    assert (len(products), products["CUP"].quantity, products["S0"].quantity) == (161, 10_000, None)
     fake.refund(order, {"CUP": 1})
     fake.ship(order)
     fake.checkout({"S5": 2})
     del fake.variants["S1"]
     results = api.set_stock([(products[sku], 9) for sku in ("CUP", "S0", "S1", "S5")])
     assert [r if isinstance(r, str) else type(r) for r in results] == ["changed", Poison, Poison, "written"]
-    assert (fake.available("CUP"), fake.available("S5")) == (999, 7)
+    assert (fake.available("CUP"), fake.available("S5")) == (9999, 7)
 
 
 def test_the_fake_enforces_the_rules_that_the_schema_cannot(fake):
