@@ -128,6 +128,10 @@ class OrderCommand(ABC):
         """Classify the outcome of `decide`."""
         return Status.APPLIED if change.events else Status.NO_CHANGE
 
+    def audit_type(self, change: Transition, /) -> str:
+        """Return the type of the event that represents an applied command in the audit log, or "" to omit it."""
+        return next((kind for kind in self.records if change.find(kind)), type(change.events[0][1])).__name__
+
     def effect(self, _change: Transition, /) -> Effect:
         """Describe the money and units that an applied command affects."""
         return Effect()

@@ -167,8 +167,7 @@ class CommandHandler:
             require_effect(result.effect, expect)
             if context.dry_run or not change.events:
                 return result
-            audit = next((kind.__name__ for kind in command.records if change.find(kind)), result.events[0])
-            meta = structs.replace(meta, correlation_id=view.order_id, audit=audit)
+            meta = structs.replace(meta, correlation_id=view.order_id, audit=command.audit_type(change))
             requests = requests_for(change, context.linked, self.policy, meta, versions)
             requests[0] = structs.replace(requests[0], due_now=list(dict.fromkeys([*requests[0].due_now, *waiting])))
             reach("before_command")

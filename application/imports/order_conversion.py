@@ -153,14 +153,17 @@ class ExportedOrder(ABC):
     def details(self) -> Details: ...
 
 
-def convert(exported: ExportedOrder, options: ImportOptions) -> ShopOrder:
-    """Convert an order. The caller validates the result against the order schema. Raises `Refusal`."""
+def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipReason] | None = None) -> ShopOrder:
+    """Convert an order. The caller validates the result against the order schema. Raises `Refusal`.
+
+    `reasons`, if given, replaces the order's own reasons to skip it.
+    """
     order_id = None
     try:
         if not (number := exported.number()):
             raise CommandRefused("is missing", field="order_id")  # noqa: TRY301 - converted like the other errors
         order_id = validate_id(options.id_prefix + number, "order_id")
-        shop_id, reasons = exported.internal_id() or number, exported.skip_reasons()
+        shop_id, reasons = exported.internal_id() or number, exported.skip_reasons() if reasons is None else reasons
         if options.include_fulfilled and SkipReason.FULFILLED in reasons:
             reasons -= {SkipReason.FULFILLED, SkipReason.PARTIALLY_FULFILLED, SkipReason.OTHER_STATUS}
         blocking = reasons - {SkipReason.UNPAID} if options.include_unpaid else reasons

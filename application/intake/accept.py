@@ -36,6 +36,7 @@ from orderwright.domain.errors import CommandRefused, IntakeClosed, Poison, Stor
 from orderwright.domain.order import Order, OrderPlaced, PlaceOrder
 from orderwright.domain.process import OrderView, Policy, order_stream, react
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.steps.context import Changes, after
 from orderwright.domain.streams import require_order_id
 from orderwright.domain.values import Money
 
@@ -89,6 +90,7 @@ class Intake:
     Without a key store, personal data is not encrypted; use that only with test data. The payment check raises
     `CommandRefused` if the payment service can never charge the amount to the token. `before_storing` is called just
     before each append and may block. `prune_keys` removes what no order needs from the keys of these owners.
+    `follow_up` returns further events of a new order, which are stored in the same commit.
     """
 
     def __init__(  # noqa: PLR0913 - most arguments are optional
@@ -106,7 +108,9 @@ class Intake:
         prune_keys: Callable[[Collection[str]], object] = lambda _owners: None,
         zone: tzinfo = UTC,
         trace: TraceSubmissions = nullcontext,
+        follow_up: Callable[[OrderView], Changes] = lambda _view: (),
     ) -> None:
+        self._follow_up = follow_up
         self._store = store
         self._is_open = is_open
         self._check_payable = check_payable
@@ -283,11 +287,12 @@ class Intake:
         view = OrderView(
             order_id=placed.order_id, order=orders.DECIDER.fold(events), versions={stream: NO_STREAM + len(events)}
         )
+        changes = self._follow_up(view)
         command = placement_command_id(placed, self._zone)
         return AppendRequest(
             lock=placed.order_id,
-            expected={stream: NO_STREAM},
-            events=[(stream, event) for event in events],
+            expected={name: NO_STREAM for name, _ in ((stream, events), *changes)},
+            events=[(name, event) for name, added in ((stream, events), *changes) for event in added],
             meta=Meta(
                 command_id=command,
                 causation_id=command,
@@ -295,7 +300,7 @@ class Intake:
                 actor=self._actor,
                 traceparent=traceparent,
             ),
-            new_jobs=tuple(react(view, self._policy)),
+            new_jobs=tuple(react(after(view, changes), self._policy)),
         )
 
     def _load_orders(self, order_ids: Sequence[str]) -> dict[str, Order]:

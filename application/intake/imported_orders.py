@@ -47,7 +47,7 @@ class ImportedOrders:
             return order_id
         for stored_id in sorted(candidates, key=order_id.__ne__):  # the submitted ID first
             placed = candidates[stored_id]
-            if _times_conflict(order.ordered_at, placed.ordered_at) or is_from_other_shop(order.shop_order_id, placed):
+            if times_conflict(order.ordered_at, placed.ordered_at) or is_from_other_shop(order.shop_order_id, placed):
                 continue
             has_same_time = order.ordered_at == placed.ordered_at and _has_time_of_day(placed.ordered_at, self._zone)
             if has_same_time or has_same_shipment(placed):
@@ -72,7 +72,7 @@ def placement_command_id(placed: OrderPlaced, zone: tzinfo) -> str:
     return f"place:{placed.order_id}"
 
 
-def _times_conflict(first: datetime | None, second: datetime | None) -> bool:
+def times_conflict(first: datetime | None, second: datetime | None) -> bool:
     """Return whether the times differ by more than another time zone, lost seconds or a lost time of day explain."""
     if first is None or second is None:
         return False

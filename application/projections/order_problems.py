@@ -19,6 +19,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
 from orderwright.domain.process import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.order_problems import Item, Rule, items_of, order_rules
+from orderwright.domain.process.shop_connection import ParcelReported, ShopOrderRead
 
 ROUTINE_EVENTS = frozenset(
     {
@@ -28,6 +29,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
+        *(ShopOrderRead, ParcelReported),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

@@ -91,8 +91,8 @@ class OverdueRow(NamedTuple):
 class AttentionRow(NamedTuple):
     """A problem that needs an operator's attention.
 
-    For a job or an unknown SKU, `problem` is only a short phrase or the SKU, which the caller completes. A rejected
-    message and a delivery have no `order_id`.
+    For a job or an unknown SKU, `problem` is only a short phrase or the SKU, which the caller completes. For an
+    order that is not synchronized, `command` is only the shop's name. A rejected message and a delivery have no `order_id`.
     """
 
     kind: str

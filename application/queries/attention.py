@@ -128,6 +128,11 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
     elif kind is Kind.UNKNOWN_SKU:
         item, subject = unknown_sku_item(row.order_id, row.problem), decode_id(row.problem)
         problem, action, command = item.problem, item.action, item.command
+    elif kind is Kind.SHOP_SYNC:
+        action, command = (
+            "Fix the cause; the connector then tries again by itself.",
+            f"orderwright shops sync {command}",
+        )
     elif kind is Kind.OVERDUE_DELIVERY:
         subject = row.key.removeprefix("delivery-")
     elif kind is Kind.STALLED and stall:

@@ -37,6 +37,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
     Kind.UNDELIVERED: HealthCheck("undelivered parcels"),
     Kind.VOIDED_LABEL: HealthCheck("voided labels"),
     Kind.SHOP_CHANGE: HealthCheck("shop changes"),
+    Kind.SHOP_SYNC: HealthCheck("shop orders"),
     Kind.RETURN: HealthCheck("returns"),
     Kind.RETURN_LABEL: HealthCheck("return labels"),
     Kind.EDIT: HealthCheck("refused edits"),

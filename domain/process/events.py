@@ -14,6 +14,7 @@ from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.shop_connection import ShopEvent
 from orderwright.domain.values import Money, Units
 
 Debt = Literal["outside", "overpayment", "external_refund"]
@@ -260,6 +261,7 @@ ProcessEvent = (
     | ShopChangeDetected
     | RecoveryRequested
     | RecoveryChecked
+    | ShopEvent
     | CustomStepEvent
 )
 

@@ -15,6 +15,7 @@ from orderwright.domain.process.lost_shipments import exceeds_lost_capture, unre
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.payment_forecast import funding, to_charge
+from orderwright.domain.process.shop_connection import STATUS_HOLD
 from orderwright.domain.values import Money
 
 
@@ -27,6 +28,9 @@ def hold_label(hold: Hold) -> str:
 def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911, PLR0912 - one case per reason
     """Return what the order's state shows about the cause of an active hold, or an empty string."""
     payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
+    if hold.is_named and hold.reason is HoldReason.SHOP_CHANGE and (read := view.process.shop.last_read):
+        causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
+        return f"the order is {read.reason}" if name == STATUS_HOLD and read.reason else causes.get(name, "")
     if hold.rule_reason or name != hold.reason:
         return hold.rule_reason or fraud_alerts.hold_cause(view, name)
     reason = hold.reason
@@ -64,6 +68,8 @@ def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: C9
     reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = ("orders release", f"--reason {reason}" if is_unique else f"--name {name}")
+    if name == STATUS_HOLD and view.process.shop.last_read:
+        return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", *release
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
         return "Decide the review at the payment provider. Release the hold only to ship without an approval.", *release
     if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):

@@ -19,7 +19,7 @@ from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
 from orderwright.domain.process.returns import earlier_refunds, eligibility
-from orderwright.domain.process.shop_changes import can_still_ship, has_shipped
+from orderwright.domain.process.shop_changes import can_still_ship, has_shipped, open_conflicts
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
@@ -30,7 +30,7 @@ from orderwright.domain.values import Money, Units, add_units, by_line, common_u
 
 
 class Kind(StrEnum):
-    """The kinds of problem. The last six come from the stock, job queue and breakers, not from an order's events."""
+    """The kinds of problem. The last seven come from the stock, shops, job queue and breakers, not from events."""
 
     MONEY_OWED = "money_owed"
     UNPAID = "unpaid"
@@ -51,6 +51,7 @@ class Kind(StrEnum):
     FAILED_EMAIL = "failed_email"
     UNKNOWN_SKU = "unknown_sku"
     OVERDUE_DELIVERY = "overdue_delivery"
+    SHOP_SYNC = "shop_sync"
     DEAD_LETTER = "dead_letter"
     DISCARDED = "discarded"
     STALLED = "stalled"
@@ -72,6 +73,7 @@ _LABELS = {
     Kind.SHIPPED_AFTER_CANCEL: "Shipped after cancellation",
     Kind.UNDELIVERED: "Lost or returned",
     Kind.SHOP_CHANGE: "Changed in the shop",
+    Kind.SHOP_SYNC: "Not synchronized",
     Kind.EDIT: "Edit not applied",
     Kind.HOLD: "On hold",
     Kind.UNKNOWN_SKU: "Unknown SKU",
@@ -146,6 +148,7 @@ def order_rules() -> tuple[Rule, ...]:
         _undelivered,
         _voided_labels,
         _shop_changes,
+        _shop_conflicts,
         _returns,
         _cancelled_replacement,
         _refused_edits,
@@ -194,11 +197,18 @@ def money_owed(view: OrderView) -> list[Item]:
             "outside",
             outside,
             f"to {payers} after a cancellation or refund",
-            "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
-            if view.process.shop_changes
-            else "Refund or credit it there, then record it as settled.",
+            _outside_advice(view),
         ),
     ]
+
+
+def _outside_advice(view: OrderView) -> str:
+    if view.process.shop_changes:
+        return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
+    if view.process.shop.last_read:
+        refunded = format_money(_money(view, view.process.shop.refunded))
+        return f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
+    return "Refund or credit it there, then record it as settled."
 
 
 def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> Iterator[Item]:
@@ -515,6 +525,19 @@ def _shop_changes(view: OrderView) -> Iterator[Item]:
         )
 
 
+def _shop_conflicts(view: OrderView) -> Iterator[Item]:
+    for key, conflict in open_conflicts(view).items() if view.process.shop.conflicts else ():
+        action = "Compare the order with the shop, correct either side, then dismiss this item."
+        command = _command(view, "attention dismiss", f"{key} --reason ...")
+        if conflict.hold and can_still_ship(view):
+            action = "Compare the order with the shop. Then cancel it, or correct it and release its hold."
+            command = _command(view, "orders release", f"--name {conflict.hold}")
+        problem = conflict.description[0].upper() + conflict.description[1:]
+        yield Item(
+            kind=Kind.SHOP_CHANGE, key=key, tag="differs from the shop", problem=problem, action=action, command=command
+        )
+
+
 def _refused_edits(view: OrderView) -> Iterator[Item]:
     for edit in view.order.edits:
         if edit.refusal is None:
@@ -561,6 +584,8 @@ def _holds(view: OrderView) -> Iterator[Item]:
     for name, hold in () if view.order.closed else view.order.holds.items():
         if name == HoldReason.SHOP_CHANGE and {item.key for item in _shop_changes(view)} - view.process.dismissed:
             continue  # the change itself is listed
+        if any(conflict.hold == name for conflict in open_conflicts(view).values()):
+            continue
         if (
             name == UNKNOWN_CONTENTS
             and is_held_for_unknown_contents(view)

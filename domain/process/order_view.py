@@ -33,6 +33,14 @@ from orderwright.domain.process.events import (
     StepSucceeded,
 )
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.shop_connection import (
+    ParcelReported,
+    ShopConflictDetected,
+    ShopConnection,
+    ShopOrderRead,
+    ShopRefundRecorded,
+)
+from orderwright.domain.process.shop_connection import evolve as evolve_shop
 from orderwright.domain.returns import Returns
 from orderwright.domain.streams import category_of, fulfillment_number, returns_stream
 
@@ -76,6 +84,7 @@ class Process(Struct, frozen=True, kw_only=True):
     settled: Mapping[Debt, int] = field(default_factory=dict)
     delay_email: DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
+    shop: ShopConnection = ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
 
 
@@ -165,6 +174,8 @@ def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: C
             return _apply_recovery_check(process, event)
         case StepSucceeded() | StepFailed() | StepRetried() | StepDiscarded() | StepRestored():
             return _evolve_step(process, event)
+        case ShopOrderRead() | ShopRefundRecorded() | ParcelReported() | ShopConflictDetected():
+            return replace(process, shop=evolve_shop(process.shop, event))
         case _:
             return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))
 

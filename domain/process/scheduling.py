@@ -19,7 +19,7 @@ from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.ordinals import ReturnEmail, Template, email_ordinal, return_email_ordinal
+from orderwright.domain.process.ordinals import ReturnEmail, Template, email_ordinal, parse_email, return_email_ordinal
 from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
@@ -511,10 +511,18 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         emails.append((0, email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
     if view.returns.by_number:
         emails += _return_emails(view)
-    for part, template in (*emails, *_edit_emails(view)) if view.order.edits else emails:
+    for part, template in _not_sent_by_shop(view, [*emails, *_edit_emails(view)] if view.order.edits else emails):
         key = (Step.NOTIFY, part, template)
         if key not in view.process.done and key not in view.process.failed:
             yield _job(view, Step.NOTIFY, part, template)
+
+
+def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:
+    """If a connected shop emails the customer, keep only the emails about what the shop does not know."""
+    if not ((read := view.process.shop.last_read) and read.shop_sends_emails):
+        return emails
+    own = {Template.READY_FOR_PICKUP, Template.DELAYED, Template.RETURN, Template.EDITED}
+    return [(part, ordinal) for part, ordinal in emails if parse_email(ordinal).template in own]
 
 
 def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:

@@ -2,6 +2,7 @@
 
 from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.shop_connection import ShopConflictDetected
 from orderwright.domain.process.steps.context import require_placed
 
 UNPAID_SUFFIX = " (unpaid at import)"
@@ -26,3 +27,13 @@ def needs_review(view: OrderView, change: ShopChange) -> bool:
     if change is ShopChange.UNPAID:
         return not any(part.by.endswith(UNPAID_SUFFIX) for part in require_placed(view).settled)
     return not (change is ShopChange.PARTIALLY_FULFILLED and has_shipped(view))
+
+
+def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
+    """Return, by item key, the conflicts with a connected shop that neither a release nor a dismissal has ended."""
+    conflicts = {f"conflict-{number}": event for number, event in enumerate(view.process.shop.conflicts, 1)}
+    return {
+        key: event
+        for key, event in conflicts.items()
+        if key not in view.process.dismissed and (not event.hold or event.hold in view.order.holds)
+    }

@@ -1,8 +1,17 @@
-"""The event and state that record what a connected shop last said about an order."""
+"""The events and state that record what a connected shop has said about an order, and what it has been told."""
 
-from typing import Literal
+from datetime import datetime
+from typing import Literal, assert_never
 
 from msgspec import Struct
+from msgspec.structs import replace
+
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.values import Money, Units
+
+STATUS_HOLD = "shop-status"
+"""The hold that lasts while the shop's status forbids shipping, or while an edit from the shop waits for another."""
 
 ShopStatus = Literal["open", "unpaid", "blocked", "ignored", "completed", "cancelled", "refunded", "trashed"]
 """The status of an order in a connected shop.
@@ -26,3 +35,105 @@ class ShopLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     sku: str
     quantity: int
     refunded: int = 0
+
+
+class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The order was imported from the connected shop `shop`, or changed there. The next read is compared with this.
+
+    - `reason`: why the order must wait, or empty.
+    - `line_ids`: the shop's ID of each line, starting with line 1, if the order came from a file without line IDs.
+    - `address`, `details`: keyed hashes of the address and of the shipping service and personalization, if they differ
+      from the order as placed.
+    - `shipments`: the IDs of the shop's shipments.
+    - `cancelled`: all units that are cancelled once the cancellations from the shop have finished.
+    - `surplus`: what the customer paid beyond the order's total, for goods removed before the import.
+    - `explained`: the part of the shop's refunds that repaid cancelled goods or approved refunds.
+    - `is_finished`: the shop has shown the order as completed after everything had shipped.
+    """
+
+    shop: str
+    status: ShopStatus
+    lines: tuple[ShopLine, ...]
+    created_at: datetime
+    modified_at: datetime
+    shop_sends_emails: bool
+    at: datetime
+    reason: str = ""
+    total: int = 0
+    line_ids: tuple[str, ...] = ()
+    address: str = ""
+    details: str = ""
+    shipments: tuple[str, ...] = ()
+    cancelled: tuple[Units, ...] = ()
+    surplus: int = 0
+    explained: int = 0
+    is_finished: bool = False
+
+    def summary(self) -> str:
+        return f"read from the shop {self.shop}: {self.reason or self.status}"
+
+
+class ShopRefundRecorded(TimelineEvent, frozen=True, kw_only=True):
+    """The connected shop refunded `amount`. `itemized` is the part of it that names lines or shipping."""
+
+    amount: Money
+    itemized: int
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} refunded in the shop"
+
+
+class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
+    """The connected shop has the parcel as its shipment `shipment`. If that is empty, the parcel is not to be reported."""
+
+    parcel: int
+    shipment: str
+    tracking: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"parcel {self.parcel} {'is recorded in' if self.shipment else 'will not be reported to'} the shop"
+
+
+class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True):
+    """An operator must compare the order with the connected shop. `hold` names the hold that stops it, if any."""
+
+    description: str
+    hold: str
+    at: datetime
+
+    def summary(self) -> str:
+        return self.description
+
+
+ShopEvent = ShopOrderRead | ShopRefundRecorded | ParcelReported | ShopConflictDetected
+
+
+class ShopConnection(Struct, frozen=True, kw_only=True):
+    """An order's link to a connected shop. Without `last_read`, it has none. Amounts are in minor units."""
+
+    last_read: ShopOrderRead | None = None
+    refunded: int = 0
+    itemized: int = 0
+    reports: tuple[ParcelReported, ...] = ()
+    conflicts: tuple[ShopConflictDetected, ...] = ()
+
+    def unexplained_refunds(self) -> int:
+        """Return what the shop has refunded beyond cancelled goods and approved refunds."""
+        return max(0, self.refunded - self.last_read.surplus - self.last_read.explained) if self.last_read else 0
+
+
+def evolve(shop: ShopConnection, event: ShopEvent) -> ShopConnection:
+    """Return the state after applying `event`."""
+    match event:
+        case ShopOrderRead():
+            return replace(shop, last_read=event)
+        case ShopRefundRecorded():
+            return replace(shop, refunded=shop.refunded + event.amount.amount, itemized=shop.itemized + event.itemized)
+        case ParcelReported():
+            return replace(shop, reports=(*shop.reports, event))
+        case ShopConflictDetected():
+            return replace(shop, conflicts=(*shop.conflicts, event))
+        case _:
+            assert_never(event)

@@ -264,7 +264,8 @@ class BreakerFactory:
 
     def _named_dependencies(self) -> list[str]:
         """Return the dependencies that the settings add to the built-in ones."""
-        return [f"warehouse:{item.id}" for item in self._settings.warehouses if item.has_external_service]
+        warehouses = [f"warehouse:{item.id}" for item in self._settings.warehouses if item.has_external_service]
+        return [*warehouses, *(f"shop:{name}" for name in self._settings.shops)]
 
     def _custom_step_dependencies(self) -> Iterator[str]:
         """Import the shop's steps when their names are first needed. A process without that code lists none."""

@@ -16,7 +16,9 @@ from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, In
 from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
+from orderwright.domain.process import OrderView
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.steps.context import Changes
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap.process_config import (
     breaker_limits,
@@ -94,7 +96,13 @@ def step_worker(
     return process
 
 
-def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[], object] = lambda: None) -> "Intake":
+def intake(
+    runtime: "Runtime",
+    actor: str = "intake",
+    before_storing: Callable[[], object] = lambda: None,
+    *,
+    follow_up: Callable[[OrderView], Changes] = lambda _view: (),
+) -> "Intake":
     """Build the service that accepts new orders."""
     from orderwright.application.intake.accept import Intake
 
@@ -112,6 +120,7 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
         prune_keys=lambda owners: runtime.customers.email_links().prune(owners),
         zone=runtime.settings.zone,
         trace=runtime.monitoring.submission_tracer(),
+        follow_up=follow_up,
     )
 
 

@@ -43,6 +43,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     returns,
     rules,
     settings_commands,
+    shops,
     simulator,
     stock,
     stock_count,
@@ -57,6 +58,7 @@ PANELS = {
     "Try it": ("demo", "dev"),
     "Orders": (
         "submit",
+        "shops",
         "orders",
         "attention",
         "steps",
@@ -75,6 +77,7 @@ PANELS = {
         "intake",
         "dlq-consumer",
         "webhook-sender",
+        "shop-sync",
         "alerts",
         "web",
         "simulator",

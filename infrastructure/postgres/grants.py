@@ -55,6 +55,8 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "holders": (_ALL, _ALL),  # lease owners
     "step_runs": (_ALL, ""),  # the job queue
     "subscriptions": (_ALL, ""),
+    "shops": (_ALL, ""),
+    "shop_orders": (_ALL, ""),
     "outgoing_webhook_endpoints": (_ALL, ""),
     "outgoing_webhook_deliveries": (_ALL, ""),
     "dead_letters": (_WRITE, ""),

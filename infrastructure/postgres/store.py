@@ -36,6 +36,7 @@ from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.restores import PostgresRestores
 from orderwright.infrastructure.postgres.shipping_labels import PostgresCarrierShipments, PostgresLabelFiles
+from orderwright.infrastructure.postgres.shops import PostgresShops
 from orderwright.infrastructure.postgres.stock import PostgresStock
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
@@ -66,6 +67,7 @@ class PostgresStore(PostgresJobQueue):
         self.label_files = partial(PostgresLabelFiles, self._database)
         self.person_keys = PostgresPersonKeys(self._connection)
         self.outgoing_webhooks = PostgresOutgoingWebhooks(self._database)
+        self.shops = PostgresShops(self._database)
         self.order_versions = partial(order_versions, self._database)
         self.audit_tables = PostgresAuditTables(self._database)
         self.webhooks = PostgresWebhookInbox(self._connection)

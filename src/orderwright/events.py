@@ -134,6 +134,13 @@ from orderwright.domain.process.events import (
     StepSucceeded,
 )
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.shop_connection import (
+    ParcelReported,
+    ShopConflictDetected,
+    ShopLine,
+    ShopOrderRead,
+    ShopRefundRecorded,
+)
 from orderwright.domain.returns import (
     ClaimOpened,
     ParcelProblem,
@@ -252,6 +259,7 @@ __all__ = [
     "ParcelDetailsSet",
     "ParcelPacked",
     "ParcelProblem",
+    "ParcelReported",
     "ParcelSettled",
     "ParcelShare",
     "ParcelUnpacked",
@@ -302,6 +310,10 @@ __all__ = [
     "ShippingPolicy",
     "ShopChange",
     "ShopChangeDetected",
+    "ShopConflictDetected",
+    "ShopLine",
+    "ShopOrderRead",
+    "ShopRefundRecorded",
     "ShortPicked",
     "StandDownRefused",
     "StandDownStarted",

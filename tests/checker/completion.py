@@ -17,6 +17,7 @@ ALLOWED_AFTER_CLOSE = {
     *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
+    *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
 }

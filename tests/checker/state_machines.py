@@ -536,6 +536,8 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR
     for event in events:
         if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"}:
             continue
+        if event.type in {"ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"}:
+            continue
         if event.type in {"RecoveryRequested", "RecoveryChecked", "DelayEmailPrepared"} or "CustomStep" in event.type:
             continue
         run = (event.data["step"], event.data["part"], event.data["ordinal"])

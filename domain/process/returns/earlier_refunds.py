@@ -22,11 +22,12 @@ def refunded_by_line(view: OrderView) -> Counter[int]:
 
 
 def refunded_by_amount(view: OrderView) -> int:
-    """Return the minor units that operators refunded without naming lines or shipping."""
+    """Return the minor units that were refunded without naming lines or shipping, or in a connected shop."""
     gateway = [r.amount() for r in view.payment.refunds.values() if not (r.units or r.shipping or r.automatic)]
     outside = [r.amount.amount for r in view.process.outside_refunds if not (r.units or r.shipping)]
     repaid = view.process.settled.get("external_refund", 0)  # failed at the provider, then paid another way
-    return max(0, sum(gateway) + sum(outside) + repaid - sum(credit.deducted for credit in view.returns.credits))
+    total = sum(gateway) + sum(outside) + repaid + view.process.shop.unexplained_refunds()
+    return max(0, total - sum(credit.deducted for credit in view.returns.credits))
 
 
 def refunded_at_provider(view: OrderView) -> int:

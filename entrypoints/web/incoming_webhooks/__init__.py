@@ -1,4 +1,4 @@
-"""Incoming webhooks at /webhooks/stripe, /webhooks/easypost and, for a shop's own integrations, /webhooks/services.
+"""Incoming webhooks at /webhooks/stripe, /webhooks/easypost, /webhooks/shops/NAME and /webhooks/services.
 
 An endpoint verifies the signature, saves the webhook in the database and responds. A background worker then fetches the
 current status from the sending service and updates the order. If a webhook is lost, periodic polling finds the same
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap import Runtime, shops
 from orderwright.entrypoints.web.incoming_webhooks.endpoints import (
     application,
     provider_endpoint,
@@ -28,15 +28,19 @@ def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor
     endpoints = {f"/{name}": provider_endpoint(source) for name, source in runtime.webhooks.sources().items()}
     if (secrets := runtime.webhooks.service_secrets()) is not None:
         endpoints["/services"] = service_endpoint(secrets)
+    endpoints |= {f"/shops/{name}": provider_endpoint(source) for name, source in shops.webhook_sources(runtime)}
     if not endpoints:
         raise Misconfigured(
-            f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token to verify signatures "
+            f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token, or a shop's webhook_secret, to verify signatures "
             "(docs/how-to/external-services.md)"
         )
     inbox, processor = runtime.webhooks.inbox(), runtime.webhooks.processor(runtime.messaging.wakeup_sender())
 
     def store(event: WebhookEvent) -> None:
-        inbox.add(event)
-        processor.wake()
+        if event.kind == shops.WEBHOOK_KIND:
+            runtime.storage.store().shops.wake(event.service, event.about)
+        else:
+            inbox.add(event)
+            processor.wake()
 
     return application(endpoints, store), processor

@@ -52,6 +52,11 @@ WHERE b.sku IN (
         WHERE e.stream = 'process-' || a.order_id AND e.type = 'AttentionDismissed'
           AND e.data ->> 'item' = 'sku-' || b.sku OFFSET 0))
 
+-- name: shop_items
+SELECT 'shop_sync' AS kind, o.order_id, 'shop-' || o.shop || '-' || o.shop_order_id AS key, o.problem_since AS since,
+    o.problem, o.shop
+FROM shop_orders o WHERE o.problem_since IS NOT NULL
+
 -- name: overdue_deliveries
 SELECT d.delivery, array_agg(DISTINCT d.warehouse), count(DISTINCT d.sku), sum(d.outstanding)::bigint,
     min(d.expected_on), min(d.announced_at), bool_or(d.origin <> '')
@@ -69,6 +74,8 @@ UNION ALL
 (SELECT i.kind, i.order_id, i.key, i.since, i.sku, '', '', NULL, NULL, NULL
 FROM (SELECT u.*, s.placed_at AS since FROM ({unknown_skus}) AS u JOIN order_summary_v1 s USING (order_id)) AS i
 {one_page})
+UNION ALL
+(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', i.shop, NULL, NULL, NULL FROM ({shop_items}) AS i {one_page})
 ORDER BY since DESC, order_id DESC, key DESC LIMIT %(limit)s
 
 -- name: one_page
@@ -82,3 +89,5 @@ UNION ALL
 SELECT i.kind, count(*) FROM ({job_items}) AS i GROUP BY i.kind
 UNION ALL
 SELECT i.kind, count(*) FROM ({unknown_skus}) AS i GROUP BY i.kind
+UNION ALL
+SELECT i.kind, count(*) FROM ({shop_items}) AS i GROUP BY i.kind

@@ -1,0 +1,104 @@
+"""The interface of the store for the progress of connected shops. It holds no personal data."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import NamedTuple, Protocol
+
+from orderwright.application.ports.event_feed import Guard
+
+
+class ShopCursor(NamedTuple):
+    """Orders from `start` on are imported. `position` and `swept_at` are the shop's times of the last listings."""
+
+    start: datetime
+    connected_at: datetime
+    position: datetime
+    swept_at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShopOrderRow:
+    """What the connector knows about one of a shop's orders. `order_id` is encoded, and empty unless it was imported.
+
+    - `due_at`: when to read the order again, if ever.
+    - `failures`: the number of consecutive attempts that failed.
+    - `writing`: the parcel whose report may still be in progress at the shop, until `writing_until`.
+    - `uncounted`: the units by SKU that the shop has reserved and no order in Orderwright includes.
+    - `included`: the reserved units by SKU, if the shop's stock figures include them.
+    - `problem`: why the order needs attention, or empty.
+    """
+
+    shop_order_id: str
+    order_id: str = ""
+    due_at: datetime | None = None
+    failures: int = 0
+    writing: int = 0
+    writing_until: datetime | None = None
+    uncounted: Mapping[str, int] = field(default_factory=dict)
+    included: Mapping[str, int] = field(default_factory=dict)
+    problem: str = ""
+
+
+class ShopHealth(NamedTuple):
+    """A shop's progress. `lag_s` is the age of the last complete listing or of the oldest overdue read."""
+
+    name: str
+    lag_s: float
+    backlog: int
+    problems: int
+    error: str
+    stock_error: str
+    stock_published_at: datetime | None
+
+
+class ShopStore(Protocol):
+    """Every method may raise `StoreUnavailable`, and those with a `guard` also `LeaseLost`."""
+
+    def cursor(self, shop: str) -> ShopCursor | None:
+        """Return the cursor, or None before the first connection."""
+
+    def save_cursor(self, shop: str, cursor: ShopCursor, guard: Guard, *, is_current: bool) -> None:
+        """Store the cursor. `is_current` means that a listing has reached its end."""
+
+    def save_error(self, shop: str, error: str, *, of_stock: bool = False) -> None:
+        """Store or clear the error of the last pass, or of the last attempt to publish stock."""
+
+    def enqueue(self, shop: str, modified: Mapping[str, datetime], final_before: datetime) -> None:
+        """Make the listed orders due, except those that were already listed with this time once it was final."""
+
+    def wake(self, shop: str, shop_order_id: str) -> None:
+        """Make one order due, because a webhook named it."""
+
+    def wake_orders(self, shop: str, order_ids: Sequence[str]) -> None:
+        """Make the imported orders with these encoded IDs due."""
+
+    def wake_problems(self, shop: str) -> None:
+        """Make the orders due that have a problem or a failure."""
+
+    def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
+        """Return due rows: imported orders first, then the oldest."""
+
+    def pending(self, shop: str, order_ids: Sequence[str]) -> Sequence[str]:
+        """Return the shop's IDs of the rows that are due, have a problem or belong to one of these orders."""
+
+    def rows(self, shop: str, ids: Sequence[str]) -> Sequence[ShopOrderRow]:
+        """Return the existing rows of these orders."""
+
+    def save(self, shop: str, rows: Sequence[tuple[ShopOrderRow, timedelta | None]], guard: Guard) -> None:
+        """Store each row with the delay until its next read. A row that was woken since its `due_at` stays due."""
+
+    def has_unread(self, shop: str) -> bool:
+        """Return whether a listed change has not been read, or a report may be in progress."""
+
+    def units(self) -> Iterator[tuple[str, ShopOrderRow]]:
+        """Yield the rows of all shops that have `uncounted` or `included` units, each with its shop."""
+
+    def unshipped_orders(self) -> Sequence[str]:
+        """Return the encoded IDs of all orders with unshipped goods, from any source, and perhaps of some others."""
+
+    def health(self) -> Sequence[ShopHealth]:
+        """Return the progress of every shop that has been connected."""
+
+    def forget(self, shop: str) -> bool:
+        """Delete a shop's cursor and rows, and return whether it was connected."""

@@ -1,0 +1,55 @@
+"""Check a shop's connection and compare its SKUs with the stock."""
+
+from collections.abc import Iterator, Sequence
+
+from orderwright.application.doctor.findings import Finding, State
+from orderwright.application.shops.api import Product, ShopApi
+from orderwright.application.shops.stock import SaleableStock
+from orderwright.domain.errors import Misconfigured, Poison, Transient
+
+MAX_LISTED = 10
+
+
+def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> Iterator[Finding]:
+    findings = list(api.check())
+    yield from findings
+    try:
+        products = list(api.products())
+    except (Transient, Poison, Misconfigured) as error:
+        if all(finding.state != "fail" for finding in findings):
+            yield Finding(check="SKUs", state="fail", why=str(error), fix="let the credentials read products")
+        return
+    catalog = stock.classify(products)
+    problems: list[tuple[Sequence[Product], State, str, str]] = [
+        (
+            catalog.without_sku,
+            "fail",
+            "have no SKU of their own, so their orders cannot be imported",
+            "give each a SKU in the shop",
+        ),
+        (
+            catalog.unknown,
+            "warn",
+            "are unknown to every warehouse, so their orders would wait",
+            "receive their stock, define them as bundles, or correct the SKUs",
+        ),
+        (
+            catalog.shared_sku,
+            "warn",
+            "share a SKU, so they ship as one product and get no stock figure",
+            "give each its own SKU in the shop",
+        ),
+        (
+            catalog.not_counted if publishes_stock else (),
+            "warn",
+            "have no stock count of their own in the shop, so none is published",
+            "turn on stock tracking for each in the shop",
+        ),
+    ]
+    for found, state, why, fix in problems:
+        if found:
+            names = ", ".join(product.sku or product.name for product in found[:MAX_LISTED])
+            more = f" and {len(found) - MAX_LISTED} more" if len(found) > MAX_LISTED else ""
+            yield Finding(check="SKUs", state=state, why=f"{len(found)} product(s) {why}: {names}{more}", fix=fix)
+    if not any(found for found, *_ in problems):
+        yield Finding(check="SKUs", state="ok", why=f"the warehouses know all {len(products)} physical product(s)")

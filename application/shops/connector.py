@@ -1,0 +1,162 @@
+"""One pass of the connection to a shop: list its changes, process the orders that are due, and publish stock.
+
+The listing only queues IDs, so the cursor can advance before the orders are read. The cursor, the queue and the events
+are in one database, so a restore takes them back together. The caller holds the shop's lease.
+"""
+
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from itertools import chain
+from math import inf
+
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.feed.reader import read_pages, type_names
+from orderwright.application.leases.manager import Lease
+from orderwright.application.ports.event_feed import EventFeed, EventFilter
+from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
+from orderwright.application.shops.api import ChangePage
+from orderwright.application.shops.calls import ShopCalls
+from orderwright.application.shops.order_queue import OrderQueue
+from orderwright.application.shops.pass_report import Entry
+from orderwright.application.shops.stock_publisher import StockPublisher
+from orderwright.domain.errors import BreakerOpen, CommandRefused, OrderwrightError, StoreUnavailable
+from orderwright.domain.streams import require_order_id
+
+BATCH = 50
+OVERLAP = timedelta(minutes=5)
+"""A change can appear in the shop's list later than its time says. A sweep looks back further."""
+SWEEP_INTERVAL, SWEEP_OVERLAP = timedelta(hours=6), timedelta(days=1)
+TIME_RESOLUTION = timedelta(seconds=2)
+"""A second change within this time can leave an order's modification time as it was."""
+_NEVER = datetime.min.replace(tzinfo=UTC)
+_OWN_CHANGES = EventFilter(
+    types=type_names(
+        [
+            *("HandedOver", "ShipmentAccepted", "TrackingCorrected", "LinesCancelled", "CancellationRefused"),
+            *("OrderEdited", "EditRefused", "HoldReleased", "AttentionDismissed"),
+        ]
+    )
+)
+
+
+def subscription_name(shop: str) -> str:
+    return f"shop-{shop}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShopConnector:
+    """Synchronizes one shop. Not thread-safe. `sync` and `preview` work only while they are iterated."""
+
+    name: str
+    calls: ShopCalls
+    queue: OrderQueue
+    stock: StockPublisher
+    store: ShopStore
+    open_feed: Callable[[], EventFeed]
+    now: Callable[[], datetime]
+
+    def sync(
+        self,
+        lease: Lease,
+        *,
+        since: datetime | None = None,
+        poll: bool = True,
+        stock: bool = True,
+        limit_s: float = inf,
+    ) -> Iterator[Entry]:
+        """Make one pass, which reads orders for `limit_s` at most. Without `poll`, it lists nothing."""
+        cursor = self._cursor(since)
+        # A quantity is written only if it is unchanged since this read, so the orders listed next explain all of it.
+        products = self.stock.read() if stock and poll and self.stock.settings.publish_stock else None
+        try:
+            if poll:
+                self._list(cursor, since, lease)
+            self._follow_events(lease)
+            deadline = time.monotonic() + limit_s
+            while time.monotonic() < deadline and (rows := self.store.due(self.name, BATCH)):
+                yield from self.queue.process(rows, cursor, lease)
+        except OrderwrightError as error:
+            if not isinstance(error, BreakerOpen | StoreUnavailable):
+                self.store.save_error(self.name, str(error))
+            raise
+        if poll:
+            self.store.save_error(self.name, "")
+        if products is not None:
+            yield from self.stock.publish(products, lease)
+
+    def preview(self, since: datetime | None) -> Iterator[Entry]:
+        """Yield what a pass would do, and the stock that it would publish if that were on. Write nothing."""
+        cursor, products = self._cursor(since), self.stock.read()
+        listed = (key for page in self._pages(cursor, since) for key in page.orders)
+        changed = [order_id for order_ids, _ in self._own_changes(self.open_feed()) for order_id in order_ids]
+        rows, seen = {(shop, row.shop_order_id): row for shop, row in self.store.units()}, set[str]()
+        for page in batches(chain(listed, self.store.pending(self.name, changed)), BATCH):
+            ids = [key for key in dict.fromkeys(page) if key not in seen]
+            seen.update(ids)
+            known = {row.shop_order_id: row for row in self.store.rows(self.name, ids)}
+            for outcome in self.queue.read([known.get(key) or ShopOrderRow(shop_order_id=key) for key in ids], cursor):
+                rows.pop((self.name, outcome.row.shop_order_id), None)
+                if outcome.row.uncounted or outcome.row.included:
+                    rows[self.name, outcome.row.shop_order_id] = outcome.row
+                yield from outcome.entries(with_writes=True)
+        yield from self.stock.preview(products, ((shop, row) for (shop, _), row in rows.items()))
+
+    def has_work(self) -> bool:
+        """Return whether a webhook, a retry or an event may have made an order due."""
+        feed = self.open_feed()
+        return feed.checkpoint(subscription_name(self.name)) != feed.head() or bool(self.store.due(self.name, 1))
+
+    def _cursor(self, since: datetime | None) -> ShopCursor:
+        """Return the stored cursor, or a new one. An earlier `since` moves the start date back."""
+        if cursor := self.store.cursor(self.name):
+            return (
+                cursor._replace(start=min(cursor.start, since), position=min(cursor.position, since))
+                if since
+                else cursor
+            )
+        if since is None:
+            raise CommandRefused(
+                f"the shop {self.name} is not connected yet. Choose the date from which its orders ship, and run "
+                f"`orderwright shops sync {self.name} --since DATE --dry-run` to see them"
+            )
+        now = next(self.calls.stream(self.calls.api.changes(self.now() + timedelta(days=1)))).now
+        return ShopCursor(start=since, connected_at=now, position=min(since, now), swept_at=now)
+
+    def _pages(self, cursor: ShopCursor, since: datetime | None) -> Iterator[ChangePage]:
+        """List the changes. At first, also list older open orders: they reserve stock, or came from a file."""
+        overlap = SWEEP_OVERLAP if _needs_sweep(cursor) else OVERLAP
+        start = max(cursor.position - overlap, min(cursor.start, cursor.connected_at))
+        if since or cursor.position < cursor.connected_at - OVERLAP:
+            yield from self.calls.stream(self.calls.api.open_orders())
+        yield from self.calls.stream(self.calls.api.changes(min(start, since or start)))
+
+    def _list(self, cursor: ShopCursor, since: datetime | None, lease: Lease) -> None:
+        feed = self.open_feed()
+        feed.create_subscription(subscription_name(self.name), feed.head())
+        reads_again = since is not None and self.store.cursor(self.name) is not None
+        if since:  # so that the next pass repeats an interrupted listing
+            self.store.save_cursor(self.name, cursor, lease.guard, is_current=False)
+        times = list[datetime]()
+        for page in self._pages(cursor, since):
+            times = [min([page.now, *times])]
+            self.store.enqueue(self.name, page.orders, _NEVER if reads_again else page.now - TIME_RESOLUTION)
+        cursor = cursor._replace(position=times[0], swept_at=times[0] if _needs_sweep(cursor) else cursor.swept_at)
+        self.store.save_cursor(self.name, cursor, lease.guard, is_current=True)
+
+    def _follow_events(self, lease: Lease) -> None:
+        feed = self.open_feed()
+        for order_ids, position in self._own_changes(feed):
+            self.store.wake_orders(self.name, order_ids)
+            feed.save_checkpoint(subscription_name(self.name), position, lease.guard)
+
+    def _own_changes(self, feed: EventFeed) -> Iterator[tuple[list[str], int]]:
+        """Yield the orders that have changed in Orderwright, with the position up to which they are complete."""
+        if (position := feed.checkpoint(subscription_name(self.name))) is not None:
+            for page in read_pages(feed, _OWN_CHANGES, after=position):
+                yield list({require_order_id(event.stream) for event in page.events}), page.position
+
+
+def _needs_sweep(cursor: ShopCursor) -> bool:
+    return abs(cursor.position - cursor.swept_at) >= SWEEP_INTERVAL

@@ -1,0 +1,96 @@
+"""Follow the address in the shop, and notice changes of the shipping service, the personalization and the total."""
+
+import re
+
+import orjson
+from msgspec import structs
+
+from orderwright.application.commands.orders import ChangeAddress
+from orderwright.application.imports.addresses import shipping_address
+from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.conversion import describe_refusal, to_submission
+from orderwright.application.shops.draft import Draft
+from orderwright.application.submission import parse_ship_to
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import Service
+from orderwright.domain.personal import Person
+from orderwright.domain.process.shop_changes import can_still_ship
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.values import Address, Money
+
+
+def original_person(draft: Draft) -> Person | None:
+    """Return the personal data as it was imported, or None after an erasure."""
+    keys, first = draft.context.key_store, (*draft.view.order.former_people, require_placed(draft.view).person)[0]
+    return keys.decrypt_person(first) if keys else None
+
+
+def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
+    """Return the value of `ShopOrderRead.address` for the shop's current address."""
+    try:
+        address = _address(order)
+    except CommandRefused:
+        return _hash(draft, "invalid")
+    if address == original.ship_to or (draft.before.line_ids and _loosely(address) == _loosely(original.ship_to)):
+        return ""
+    return _hash(draft, structs.astuple(address))
+
+
+def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None:
+    if require_placed(draft.view).service is Service.PICK_UP:
+        return
+    draft.remember(address=address_hash(draft, order, original))
+    if draft.read.address == draft.before.address:
+        return
+    problem = "parcels had already shipped" if draft.shipped() and not draft.before.is_finished else ""
+    if can_still_ship(draft.view):
+        try:
+            refusal = draft.run(ChangeAddress, address=_address(order))
+        except CommandRefused as invalid:
+            refusal = invalid
+        problem = describe_refusal(refusal) if refusal else problem
+    if problem:
+        draft.conflict(f"the address changed in the shop, but {problem}")
+
+
+def check_details(draft: Draft, order: OrderSnapshot, original: Person, options: ImportOptions) -> None:
+    """Report the changes for which there is no command. Call this after the lines were applied."""
+    try:
+        submission = to_submission(order, options)
+    except CommandRefused:
+        return
+    placed, before = draft.view.order.original or require_placed(draft.view), draft.before
+    texts = {line.line_id: dict(original.line_texts).get(line.number, "") for line in placed.ordered_lines()}
+    changed = [
+        line for line in submission.lines if texts.get(line.line_id or "?", line.text or "") != (line.text or "")
+    ]
+    changes = [f"the options or personalization of {line.sku}" for line in changed]
+    changes += [f"the shipping service ({submission.service})"] if submission.service != placed.service else []
+    details = _hash(draft, [changes, [line.text for line in changed]]) if changes else ""
+    draft.remember(details=details, total=submission.total)
+    if details != before.details and can_still_ship(draft.view):
+        draft.conflict(f"{' and '.join(changes[:5]) or 'the service or personalization'} changed in the shop")
+    is_explained = draft.read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
+    if before.total not in {0, submission.total} and not is_explained and can_still_ship(draft.view):
+        old, new = (format_money(Money(amount=n, currency=order.currency)) for n in (before.total, submission.total))
+        draft.conflict(f"the total changed in the shop from {old} to {new}")
+
+
+def _address(order: OrderSnapshot) -> Address:
+    return parse_ship_to(orjson.dumps({"ship_to": shipping_address(order.exported.details().ship_to) or None}))
+
+
+def _loosely(address: Address) -> str:
+    """Omit what a CSV export writes differently from the API."""
+    return re.sub(
+        r"[\s,.]", "", "|".join(part or "" for part in structs.astuple(structs.replace(address, region=None)))
+    ).casefold()
+
+
+def _hash(draft: Draft, value: object) -> str:
+    """Hash with the customer's key, so that the result says nothing after an erasure."""
+    keys, owner = draft.context.key_store, require_placed(draft.view).person.owner
+    key = keys.key(owner) if keys and owner else None
+    return key.digest(ascii(value))[:16] if key else "changed"

@@ -1,0 +1,124 @@
+"""Collect the events with which one order follows its state in the shop."""
+
+from collections import Counter
+from typing import Any
+
+from msgspec import structs
+
+from orderwright.application.commands.command import CommandContext, OrderCommand
+from orderwright.application.shops.api import OrderSnapshot
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.process import OrderView, process_stream
+from orderwright.domain.process.shop_changes import can_still_ship
+from orderwright.domain.process.shop_connection import ShopConflictDetected, ShopLine, ShopOrderRead
+from orderwright.domain.process.steps.context import Changes, after, on_order, require_placed
+from orderwright.domain.values import OrderLine, Units, by_line
+
+
+class Draft:
+    """The order with the changes so far. `before` is the last read, and `read` what this read will record."""
+
+    def __init__(self, view: OrderView, before: ShopOrderRead, context: CommandContext) -> None:
+        self.view = view
+        self.before = self.read = before
+        self.context = context
+        self.order_id = decode_id(view.order_id)
+        self.changes: Changes = ()
+
+    def add(self, changes: Changes) -> None:
+        self.changes += changes
+        self.view = after(self.view, changes)
+
+    def record(self, event: object) -> None:
+        """Add an event to the process stream."""
+        self.add(((process_stream(self.view.order_id), (event,)),))  # type: ignore[arg-type]
+
+    def remember(self, **fields: Any) -> None:  # noqa: ANN401 - the fields of the event
+        self.read = structs.replace(self.read, **fields)
+
+    def run(self, kind: type[OrderCommand], **arguments: Any) -> CommandRefused | None:  # noqa: ANN401 - its fields
+        """Add the events of a command, or return its refusal."""
+        try:
+            self.add(kind(self.order_id, **arguments).decide(self.view, self.context))
+        except CommandRefused as refusal:
+            return refusal
+        return None
+
+    def conflict(self, description: str, *, once: bool = False) -> None:
+        """Tell an operator, and hold whatever has not shipped. `description` must not contain personal data."""
+        earlier = self.view.process.shop.conflicts
+        if once and any(conflict.description == description for conflict in earlier):
+            return
+        name = f"shop-{len(earlier) + 1}" if can_still_ship(self.view) else ""
+        self.record(ShopConflictDetected(description=description, hold=name, at=self.context.now))
+        if name:
+            self.hold(name)
+
+    def hold(self, name: str) -> None:
+        by, now = self.context.actor, self.context.now
+        self.add(on_order(self.view, PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=by, at=now)))
+
+    def shop_id(self, line: OrderLine) -> str:
+        """Return the shop's ID of a line, or "" if it was added in Orderwright."""
+        return line.line_id or dict(enumerate(self.read.line_ids, 1)).get(line.replaces or line.number, "")
+
+    def by_shop_line(self, units: tuple[Units, ...]) -> dict[str, Counter[int]]:
+        """Return quantities by line number for each of the shop's lines. Complete bundles count as their line."""
+        placed, grouped = require_placed(self.view), dict[str, Counter[int]]()
+        lines = placed.lines_by_number()
+        for number, quantity in by_line(as_ordered(placed.bundles, units)).items():
+            if line_id := self.shop_id(lines[number]):
+                grouped.setdefault(line_id, Counter())[number] = quantity
+        return grouped
+
+    def totals(self, units: tuple[Units, ...]) -> Counter[str]:
+        """Return quantities by the ID of the shop's line."""
+        return Counter({line_id: lines.total() for line_id, lines in self.by_shop_line(units).items()})
+
+    def unshipped(self) -> dict[str, Counter[int]]:
+        """Return the units that can still be cancelled."""
+        order = self.view.order
+        if order.is_ending():
+            return {}
+        remaining = by_line(open_units(order, self.view.handed_over())) - by_line(order.cancelling_units)
+        return self.by_shop_line(tuple(Units(line=line, sku="", quantity=count) for line, count in remaining.items()))
+
+    def shipped(self) -> Counter[str]:
+        """Return the units that have left or certainly will."""
+        left = self.view.handed_over()
+        parts = [part for part in self.view.order.assignments if part.fulfillment_id in left]
+        return self.totals(tuple(units for part in parts for units in part.units))
+
+    def kept(self) -> Counter[str]:
+        """Return the units that have shipped or are still to ship."""
+        return self.shipped() + Counter({line_id: lines.total() for line_id, lines in self.unshipped().items()})
+
+
+def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRead:
+    """Describe the order as it was imported, in the form of a read. Lines without IDs are matched by SKU."""
+    placed = view.order.original or require_placed(view)
+    lines = [line for line in placed.ordered_lines() if not line.digital]
+    line_ids, candidates = {}, list(order.lines)
+    for line in (line for line in lines if not line.line_id):
+        same = [other for other in candidates if other.sku == decode_id(line.sku)]
+        match = next((other for other in same if other.quantity == line.quantity), same[0] if same else None)
+        line_ids[line.number] = match.id if match else f"line-{line.number}"
+        candidates = [other for other in candidates if other is not match]
+    as_read = [ShopLine(id=n.line_id or line_ids[n.number], sku=decode_id(n.sku), quantity=n.quantity) for n in lines]
+    is_same_currency = order.currency == placed.total.currency
+    return ShopOrderRead(
+        shop=shop,
+        status="open",
+        lines=tuple(sorted(as_read, key=lambda line: line.id)),
+        created_at=order.created_at,
+        modified_at=order.updated_at,
+        shop_sends_emails=False,
+        at=placed.placed_at,
+        total=placed.total.amount if is_same_currency else 0,
+        line_ids=tuple(line_ids.get(number, "") for number in range(1, max(line_ids, default=0) + 1)),
+        surplus=max(0, (order.received or 0) - placed.total.amount) if is_same_currency else 0,
+    )

@@ -1,0 +1,149 @@
+"""Turn the lines that were edited or refunded in the shop into a cancellation or an edit, or else into a conflict.
+
+Only a change since the last read has an effect, so what an operator changed in Orderwright stays. If both sides removed
+the same units, they are removed once.
+"""
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from unicodedata import normalize
+
+from orderwright.application.commands.edit_order import EditOrder
+from orderwright.application.commands.orders import CancelOrder
+from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.conversion import describe_refusal, to_submission
+from orderwright.application.shops.draft import Draft
+from orderwright.application.submission.totals import prorate_tax_and_discount
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.order import CancelReason
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.editing import NewLine
+from orderwright.domain.process.shop_connection import ShopLine
+from orderwright.domain.values import add_units, subtract_units
+
+
+@dataclass(slots=True)
+class _Difference:
+    """`remove` is by line number, and `add` by the ID of the shop's line. `doubts` make the whole change unsafe."""
+
+    remove: Counter[int] = field(default_factory=Counter)
+    add: Counter[str] = field(default_factory=Counter)
+    changes: list[str] = field(default_factory=list)
+    doubts: list[str] = field(default_factory=list)
+
+
+def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> bool:
+    """Apply the shop's lines. Return False if they must wait for a pending edit or cancellation."""
+    lines = _with_virtual_lines(draft, order)
+    if lines == draft.before.lines:
+        return True
+    difference, state = _compare(draft, lines), draft.view.order
+    if state.editing or (state.cancelling and difference.add):
+        return False
+    draft.remember(lines=lines)
+    if order.updated_at < draft.before.modified_at:
+        difference.doubts.append("the shop shows an older version of the order, perhaps from a backup")
+    if not difference.doubts and (difference.add or difference.remove):
+        try:
+            _apply(draft, order, difference, options)
+        except CommandRefused as refusal:
+            difference.doubts.append(describe_refusal(refusal))
+    if difference.doubts:
+        changes = ", ".join(difference.changes[:10]) or "its lines"
+        draft.conflict(f"the order changed in the shop ({changes}), but {'; '.join(difference.doubts[:3])}")
+    return True
+
+
+def cancel(draft: Draft, lines: Mapping[int, int] | None = None) -> CommandRefused | None:
+    """Cancel unshipped units, and remember them in case they leave before a worker can stop them."""
+    refusal = draft.run(CancelOrder, lines=lines, reason=CancelReason.OTHER)
+    order = draft.view.order
+    if lines and order.cancelling:
+        pending = order.cancelling_units or open_units(order, draft.view.handed_over())
+        draft.remember(cancelled=add_units(order.cancelled, pending))
+    return refusal
+
+
+def check_cancellations(draft: Draft) -> None:
+    """Report the units that left although the shop had removed them."""
+    order = draft.view.order
+    if draft.read.cancelled and not order.cancelling:
+        if late := subtract_units(draft.read.cancelled, order.cancelled):
+            draft.conflict(f"{format_units(late)} shipped although the shop had removed or refunded the units")
+        draft.remember(cancelled=())
+
+
+def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, ...]:
+    """Return the shop's lines. One whose product is now virtual was not removed, so it keeps its last state."""
+    current = {line.id for line in order.lines}
+    missing = [line for line in draft.before.lines if line.id not in current]
+    try:
+        virtual = [line for line in order.exported.amounts().lines if line.digital] if missing else []
+    except CommandRefused:
+        virtual = []
+    ids, skus = {line.line_id for line in virtual}, {line.sku for line in virtual if draft.before.line_ids}
+    lines = [*order.lines, *(line for line in missing if line.id in ids or line.sku in skus)]
+    return tuple(sorted(lines, key=lambda line: line.id))
+
+
+def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
+    before, now = {line.id: line for line in draft.before.lines}, {line.id: line for line in lines}
+    unshipped, shipped, difference = draft.unshipped(), draft.shipped(), _Difference()
+    for line_id, line in (before | now).items():
+        absent = ShopLine(id=line_id, sku=line.sku, quantity=0)
+        old, new = before.get(line_id, absent), now.get(line_id, absent)
+        _compare_line(old, new, unshipped.get(line_id, Counter()), shipped[line_id], difference)
+    return difference
+
+
+def _compare_line(old: ShopLine, new: ShopLine, unshipped: Counter[int], shipped: int, result: _Difference) -> None:
+    sku, refunded = old.sku or new.sku, new.refunded - old.refunded
+    change, excess = new.quantity - old.quantity, unshipped.total() + shipped - (new.quantity - new.refunded)
+    result.changes += [f"{sku} from {old.quantity} to {new.quantity}"] if change else []
+    result.changes += [f"{refunded} x {sku} refunded"] if refunded > 0 else []
+    if unshipped and old.sku and new.sku and normalize("NFC", old.sku) != normalize("NFC", new.sku):
+        result.doubts.append(f"the SKU {old.sku} is now {new.sku}")
+    elif refunded < 0 and excess < 0:
+        result.doubts.append(f"a refund of {sku} was deleted after its units were cancelled")
+    elif change > refunded and excess < 0:
+        result.add[new.id] = min(change - refunded, -excess)
+    elif (count := min(refunded - change, excess)) > 0:
+        if change < 0 and shipped > new.quantity:
+            result.doubts.append(f"{shipped} x {sku} had already shipped")
+        elif refunded > 0 and shipped and unshipped:
+            result.doubts.append(f"the shop does not say whether shipped or unshipped units of {sku} were refunded")
+        for number, quantity in sorted(unshipped.items(), reverse=True):
+            result.remove += {number: min(quantity, count)}
+            count -= min(quantity, count)
+
+
+def _apply(draft: Draft, order: OrderSnapshot, difference: _Difference, options: ImportOptions) -> None:
+    if not difference.add:
+        refusal = cancel(draft, difference.remove)
+    else:
+        edit = {"add": _new_lines(order, difference.add, options), "remove": dict(difference.remove) or None}
+        refusal = draft.run(EditOrder, **edit)
+        if refusal and refusal.field == "payment":
+            if order.received is None or not order.collected:
+                raise CommandRefused("the shop does not show that the customer has paid the higher total")
+            refusal = draft.run(EditOrder, **edit, paid_by=order.exported.shop)
+    if refusal:
+        raise CommandRefused(refusal.reason)
+
+
+def _new_lines(order: OrderSnapshot, added: Counter[str], options: ImportOptions) -> list[NewLine]:
+    """Price the added units like the rest of their line in the shop."""
+    submission, lines = to_submission(order, options), []
+    for line, share in zip(submission.lines, prorate_tax_and_discount(submission).lines, strict=True):
+        if quantity := added[line.line_id or ""]:
+            if line.text:
+                raise CommandRefused(f"the added units of {line.sku} have options or personalization")
+            amount, tax, grams = (n * quantity // line.quantity for n in (line.amount + share, line.tax, line.weight_g))
+            details = {"name": line.name or "", "line_id": line.line_id or ""}
+            lines.append(NewLine(sku=line.sku, quantity=quantity, amount=amount, tax=tax, weight_g=grams, **details))
+    if len(lines) != len(added):
+        raise CommandRefused("the shop gives no price for the added units")
+    return lines

@@ -1,0 +1,164 @@
+"""Read the orders that are due, and write their parcels to the shop at most once.
+
+No platform has an idempotency key for a parcel. A read therefore precedes each write, and the intent is stored first.
+After a crash or a lost reply, the connector looks for the parcel until the shop can no longer be executing the request.
+"""
+
+import time
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from functools import partial
+
+import structlog
+
+from orderwright.application.leases.manager import Lease
+from orderwright.application.ports.leases import LeaseLost
+from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
+from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+from orderwright.application.shops.calls import ShopCalls
+from orderwright.application.shops.orders import ShopOrders
+from orderwright.application.shops.pass_report import Entry, Outcome, describe_parcel
+from orderwright.domain.errors import (
+    IntakeClosed,
+    Misconfigured,
+    OrderwrightError,
+    OutcomeUnknown,
+    Poison,
+    RateLimited,
+    StoreUnavailable,
+    Transient,
+    Unavailable,
+)
+from orderwright.domain.id_encoding import decode_id
+
+log = structlog.get_logger()
+
+WRITE_TIME = timedelta(minutes=5)
+"""How long the shop may still execute a request whose reply never came."""
+LOOK_INTERVAL = timedelta(seconds=30)
+FRESH_S = 2.0
+FAILURES_BEFORE_PROBLEM = 3
+MAX_RETRY_DELAY_S = 900
+_OUTAGES = (Unavailable, RateLimited, Misconfigured, IntakeClosed, StoreUnavailable, LeaseLost)
+"""These errors end the pass. Any other concerns only the orders of its request."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderQueue:
+    name: str
+    calls: ShopCalls
+    orders: ShopOrders
+    store: ShopStore
+    now: Callable[[], datetime]
+    tracking_url: Callable[[str, str], str]
+    notifies: bool
+
+    def process(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor, lease: Lease) -> Iterator[Entry]:
+        """Read the rows together, except that an order which has failed is read alone and cannot fail others again."""
+        linked, new = (
+            [row for row in rows if not row.failures and bool(row.order_id) is kind] for kind in (True, False)
+        )
+        for group in filter(None, (linked, new, *([row] for row in rows if row.failures))):
+            read_at, before = time.monotonic(), {row.shop_order_id: row for row in group}
+            outcomes = self.read(group, cursor)
+            self._save(lease, *(outcome for outcome in outcomes if not (outcome.report or outcome.complete)))
+            for outcome in outcomes:
+                yield from outcome.entries()
+                if outcome.report or outcome.complete:
+                    fresh = outcome if time.monotonic() - read_at < FRESH_S else replace(outcome, order=None)
+                    yield from self._write(fresh, before[outcome.row.shop_order_id], lease)
+
+    def read(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor) -> list[Outcome]:
+        """Read and apply the orders, and return an outcome for each."""
+        outcomes = list[Outcome]()
+        try:
+            orders = self._fetch([row.shop_order_id for row in rows]) if rows else {}
+            for outcome in self.orders.apply(rows, orders, cursor):
+                outcomes.append(outcome)
+        except _OUTAGES:
+            raise
+        except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
+            done = {outcome.row.shop_order_id for outcome in outcomes}
+            outcomes += [
+                self._failed(row, error, is_alone=len(rows) == 1) for row in rows if row.shop_order_id not in done
+            ]
+        return outcomes
+
+    def _fetch(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
+        return self.calls.call(partial(self.calls.api.read, ids))
+
+    def _reread(self, row: ShopOrderRow, written: int = 0) -> Outcome:
+        return self.orders.update(row, self._fetch([row.shop_order_id]).get(row.shop_order_id), written=written)
+
+    def _write(self, outcome: Outcome, before: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
+        """Report the order's parcels one by one, and then complete it."""
+        row = replace(outcome.row, failures=before.failures, problem=before.problem)
+        try:
+            outcome = outcome if outcome.order else self._reread(row)
+            while outcome.order and (parcel := outcome.report):
+                if row.writing == parcel.number and row.writing_until and row.writing_until > self.now():
+                    self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
+                    return
+                row = replace(row, writing=parcel.number, writing_until=self.now() + WRITE_TIME)
+                self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
+                if refusal := self._report(outcome.order, parcel, lease):
+                    row = replace(row, writing=0, writing_until=None)
+                    raise refusal  # noqa: TRY301 - recorded like the other errors
+                yield Entry(outcome.label, "report", describe_parcel(parcel))
+                outcome = self._reread(row, parcel.number)
+            outcome = yield from self._complete(outcome, lease)
+        except Exception as error:
+            outcome = self._failed(row, error, is_alone=True)
+            if isinstance(error, _OUTAGES):
+                if not isinstance(error, StoreUnavailable | LeaseLost):
+                    self.store.save(self.name, [(row, timedelta(0))], lease.guard)
+                raise
+        self._save(lease, outcome)
+        yield from outcome.entries() if outcome.action == "problem" else ()
+
+    def _report(self, order: OrderSnapshot, parcel: ParcelReport, lease: Lease) -> OrderwrightError | None:
+        """Send the report. Return the error if the shop has certainly not executed it."""
+        link = parcel.tracking and (parcel.tracking_url or self.tracking_url(parcel.carrier, parcel.tracking))
+        lease.check()
+        try:
+            self.calls.call(
+                partial(self.calls.api.report, order, replace(parcel, tracking_url=link), notify=self.notifies)
+            )
+        except OutcomeUnknown:
+            raise
+        except (Transient, Poison) as error:
+            return error
+        return None
+
+    def _complete(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
+        if not (outcome.order and outcome.complete):
+            return outcome
+        lease.check()
+        self.calls.call(partial(self.calls.api.complete, outcome.order))
+        outcome = self._reread(outcome.row)
+        if outcome.order and outcome.order.status == "completed":
+            yield Entry(outcome.label, "complete", "marked as completed")
+        return outcome
+
+    def _failed(self, row: ShopOrderRow, error: Exception, *, is_alone: bool) -> Outcome:
+        if not isinstance(error, OrderwrightError):
+            log.error("cannot synchronize an order", shop=self.name, shop_order_id=row.shop_order_id, exc_info=error)
+        label, reason = (
+            decode_id(row.order_id) or row.shop_order_id,
+            str(error) if isinstance(error, OrderwrightError) else type(error).__name__,
+        )
+        failures = row.failures + 1
+        is_lasting = failures >= FAILURES_BEFORE_PROBLEM or (is_alone and not isinstance(error, Transient))
+        problem = f"Order {label} of the shop {self.name} is not synchronized: {reason}"
+        return Outcome(
+            row=replace(row, failures=failures, problem=problem if is_lasting else row.problem),
+            delay=timedelta(seconds=min(5 * 2 ** min(failures, 10), MAX_RETRY_DELAY_S) if is_alone else 0),
+            label=label,
+            action="problem" if is_alone else None,
+            detail=f"{problem}; it will be tried again",
+        )
+
+    def _save(self, lease: Lease, *outcomes: Outcome) -> None:
+        if outcomes:
+            self.store.save(self.name, [(outcome.row, outcome.delay) for outcome in outcomes], lease.guard)

@@ -1,0 +1,169 @@
+"""The command that brings one order in line with the shop, in one transaction, and says what to tell the shop."""
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from types import MappingProxyType
+from typing import NamedTuple
+
+from msgspec import structs
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
+from orderwright.application.commands.orders import ReleaseOrder
+from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.shops import details, lines, refunds, shipments
+from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+from orderwright.application.shops.draft import Draft, first_read
+from orderwright.domain.fulfillment import HandedOver
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased, ShippingAddressChanged
+from orderwright.domain.order.events import EditRequested
+from orderwright.domain.personal import Person
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.shop_changes import can_still_ship, open_conflicts
+from orderwright.domain.process.shop_connection import STATUS_HOLD, ShopRefundRecorded
+from orderwright.domain.process.steps.context import Changes, parcel_stock
+
+ENDED = frozenset({"cancelled", "refunded", "trashed"})
+_BUSY = "edited in the shop while another change is in progress"
+
+
+class SyncResult(NamedTuple):
+    """The order after the command, and the next write to the shop: a parcel's `report`, or else `complete`.
+
+    `uncounted` holds, by SKU, the units that the shop's order has and Orderwright's has not. `is_other_order` means
+    that the shop's ID now names another order.
+    """
+
+    view: OrderView
+    changes: Changes
+    report: ParcelReport | None = None
+    complete: bool = False
+    uncounted: Mapping[str, int] = MappingProxyType({})
+    is_other_order: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class SyncShopOrder(OrderCommand):
+    """Apply what changed in the shop since the last read. `order` is None if the shop no longer has the order.
+
+    `written` is a parcel whose report the shop has just confirmed. `results` receives the result of each attempt.
+    """
+
+    operation = "shop-sync"
+    records = (
+        *(CancellationRequested, EditRequested, ShippingAddressChanged, HandedOver),
+        *(HoldPlaced, HoldReleased, ShopRefundRecorded),
+    )
+    reads_new_stock = True
+    links_replacements = True
+
+    shop: str
+    order: OrderSnapshot | None = field(repr=False)
+    options: ImportOptions
+    shop_sends_emails: bool
+    written: int = 0
+    results: list[SyncResult] = field(default_factory=list)
+
+    def stock_streams(self, view: OrderView) -> set[str]:
+        may_ship = self.order and (self.order.shipments or self.order.status == "completed")
+        return {name for number in shipments.staff_parcels(view) if may_ship for name in parcel_stock(view, number)}
+
+    def new_skus(self, view: OrderView) -> set[str]:
+        if self.order is None:
+            return set()
+        before = {
+            line.id: line.quantity for line in (view.process.shop.last_read or first_read(view, self.order, "")).lines
+        }
+        return {encode_id(line.sku) for line in self.order.lines if line.sku and line.quantity > before.get(line.id, 0)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        last_read = view.process.shop.last_read
+        if self.order is not None:
+            result = self._sync(Draft(view, last_read or first_read(view, self.order, self.shop), context), self.order)
+        else:
+            result = _gone(Draft(view, last_read, context)) if last_read else SyncResult(view, ())
+        self.results.append(result)
+        return result.changes
+
+    def audit_type(self, change: Transition) -> str:
+        return super().audit_type(change) if any(isinstance(event, self.records) for _, event in change.events) else ""
+
+    def _sync(self, draft: Draft, order: OrderSnapshot) -> SyncResult:
+        is_first_read, original = draft.view.process.shop.last_read is None, details.original_person(draft)
+        if order.created_at != draft.before.created_at:
+            if original is None or details.address_hash(draft, order, original) != draft.before.address:
+                return _gone(draft)._replace(is_other_order=True)
+            draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
+        draft.remember(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
+        lines.check_cancellations(draft)
+        self._follow(draft, order, original, is_first_read=is_first_read)
+        if self.written and all(report.parcel != self.written for report in draft.view.process.shop.reports):
+            shipments.mark_reported(draft, self.written)
+            draft.conflict(f"the shop confirmed the report of parcel {self.written}, but does not show it")
+        report = shipments.next_report(draft, order)
+        has_shipped_all = bool(draft.view.process.shop.reports) and not (report or draft.view.has_unshipped_goods())
+        draft.remember(is_finished=draft.before.is_finished or (has_shipped_all and order.status == "completed"))
+        if is_first_read or draft.read != draft.before:
+            draft.record(structs.replace(draft.read, modified_at=order.updated_at, at=draft.context.now))
+        complete = (
+            has_shipped_all and order.status == "open" and not (draft.read.is_finished or open_conflicts(draft.view))
+        )
+        return SyncResult(draft.view, draft.changes, report, complete, _missing(draft, order) & Counter(order.reserved))
+
+    def _follow(self, draft: Draft, order: OrderSnapshot, original: Person | None, *, is_first_read: bool) -> None:
+        reason = ""
+        _check_reopened(draft, order)
+        if order.status in shipments.ACTIVE:
+            if not lines.follow_lines(draft, order, self.options):
+                reason = _BUSY
+            elif original:
+                details.check_details(draft, order, original, self.options)
+        elif order.status not in ENDED:  # staff edit an order while it is on hold, so its lines are not final
+            reason = order.reason or order.status
+        if original and order.status not in ENDED:
+            details.follow_address(draft, order, original)
+        shipments.follow_shipments(draft, order, is_first_read=is_first_read)
+        if order.status in ENDED and draft.before.status not in ENDED:
+            _end(draft, order)
+        refunds.record_refunds(draft, order)
+        _follow_status(draft, reason)
+        draft.remember(status=order.status, reason=reason)
+
+
+def _gone(draft: Draft) -> SyncResult:
+    """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
+    if can_still_ship(draft.view) or (shipments.has_unreported(draft) and draft.before.status not in ENDED):
+        draft.conflict("the shop no longer has this order; it was deleted, or lost in a restore", once=True)
+    return SyncResult(draft.view, draft.changes)
+
+
+def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
+    before = draft.before
+    if before.status in ENDED and order.status not in ENDED and _missing(draft, order):
+        draft.conflict(f"the order is no longer {before.status} in the shop, but it stays cancelled here")
+    elif before.is_finished and order.status == "open" != before.status:
+        draft.conflict("the order was reopened in the shop after everything had shipped")
+
+
+def _end(draft: Draft, order: OrderSnapshot) -> None:
+    if can_still_ship(draft.view) and (refusal := lines.cancel(draft)):
+        draft.conflict(f"the order was {order.status} in the shop, but {refusal.reason}")
+    elif order.status == "cancelled" and draft.shipped() and not shipments.has_unreported(draft):
+        draft.conflict("the order was cancelled in the shop after goods had shipped")
+
+
+def _follow_status(draft: Draft, reason: str) -> None:
+    """Hold the order while there is a reason. If an operator has released that hold, only a new reason renews it."""
+    if not reason and STATUS_HOLD in draft.view.order.holds:
+        draft.run(ReleaseOrder, name=STATUS_HOLD)
+    elif reason not in {"", draft.before.reason} and can_still_ship(draft.view):
+        draft.hold(STATUS_HOLD)
+
+
+def _missing(draft: Draft, order: OrderSnapshot) -> Counter[str]:
+    """Return, by SKU, the units that the shop expects and that have neither shipped nor will."""
+    kept, units = draft.kept(), Counter[str]()
+    for line in order.lines:
+        units[line.sku] += max(0, line.quantity - line.refunded - kept[line.id])
+    return +units

@@ -1,0 +1,245 @@
+"""Decide what to do with each order that was read from a shop: import it, update it, or leave it."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, timedelta
+
+from orderwright.application.commands.command import CommandContext
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.intake.accept import Accepted, Intake, Refused
+from orderwright.application.intake.imported_orders import (
+    ImportedOrders,
+    ShopReference,
+    is_from_other_shop,
+    times_conflict,
+)
+from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
+from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.conversion import describe_refusal, to_submission
+from orderwright.application.shops.order_sync import ENDED, SyncResult, SyncShopOrder
+from orderwright.application.shops.pass_report import Outcome
+from orderwright.application.submission import OrderSubmission, Refusal
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import HoldPlaced, OrderPlaced
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.shop_connection import ShopOrderRead
+from orderwright.domain.process.steps.context import Changes, require_placed
+from orderwright.domain.values import Money
+
+FollowUp = Callable[[OrderView], Changes]
+DAILY = timedelta(days=1)
+_MIN_RECHECK = timedelta(seconds=20)
+_FINAL = ENDED | {"completed"}
+
+
+class ShopOrders:
+    """Applies one shop's orders. Not thread-safe. `build_intake` receives the `follow_up` of the intake."""
+
+    def __init__(
+        self,
+        name: str,
+        settings: ShopSettings,
+        options: ImportOptions,
+        handler: CommandHandler,
+        build_intake: Callable[[FollowUp], Intake] | None,
+        *,
+        stock_includes_orders: bool,
+    ) -> None:
+        self._name = name
+        self._settings = settings
+        self._options = options
+        self._handler = handler
+        self._intake = build_intake(self._follow_up) if build_intake else None  # a dry run has none
+        self._stock_includes_orders = stock_includes_orders
+        self._importing: dict[str, SyncShopOrder] = {}
+
+    def apply(
+        self, rows: Sequence[ShopOrderRow], orders: Mapping[str, OrderSnapshot], cursor: ShopCursor
+    ) -> Iterator[Outcome]:
+        """Yield an outcome for each row. New orders share one commit and come last."""
+        unlinked = [orders[row.shop_order_id] for row in rows if not row.order_id and row.shop_order_id in orders]
+        stored, new = self._find_stored(unlinked), []
+        for row in rows:
+            order = orders.get(row.shop_order_id)
+            if row.order_id:
+                yield self.update(row, order)
+            elif order is None:
+                yield Outcome(
+                    row=ShopOrderRow(shop_order_id=row.shop_order_id, due_at=row.due_at), label=row.shop_order_id
+                )
+            elif placed := stored.get(order.id):
+                yield self._link(row, order, placed)
+            elif isinstance(result := self._prepare(row, order, cursor), Outcome):
+                yield result
+            else:
+                new.append((row, order, result))
+        yield from self._import(new)
+
+    def update(self, row: ShopOrderRow, order: OrderSnapshot | None, *, written: int = 0) -> Outcome:
+        """Bring an imported order in line with the shop."""
+        command = self._command(decode_id(row.order_id), order, written)
+        self._handler.execute(command, actor=self._actor, dry_run=self._intake is None)
+        result = command.results[-1]
+        if order and result.is_other_order:
+            problem = "has the ID of another order that was imported earlier; the shop may have been restored"
+            return self._left(row, order, problem=f"{problem}. Create the order again in the shop, and cancel this one")
+        news = "; ".join(_summaries(result.changes))
+        outcome = self._synced(row, order, result)
+        return replace(outcome, action="update", detail=news) if news else outcome
+
+    @property
+    def _actor(self) -> str:
+        return f"shop:{self._name}"
+
+    def _command(self, order_id: str, order: OrderSnapshot | None, written: int = 0) -> SyncShopOrder:
+        return SyncShopOrder(
+            order_id,
+            shop=self._name,
+            order=order,
+            options=self._options,
+            shop_sends_emails=self._settings.emails == "shop",
+            written=written,
+        )
+
+    def _label(self, order: OrderSnapshot) -> str:
+        try:
+            return self._settings.id_prefix + order.exported.number()
+        except CommandRefused:
+            return order.id
+
+    def _find_stored(self, orders: Sequence[OrderSnapshot]) -> dict[str, OrderPlaced]:
+        """Return, by the shop's ID, the stored order that each one was imported as or whose ID it would take."""
+        numbers = {order.id: self._label(order).removeprefix(self._settings.id_prefix) for order in orders}
+        imported, ids = ImportedOrders(self._handler.store, numbers.values(), self._options.zone), {}
+        for order in orders:
+            at = order.created_at.astimezone(UTC).replace(microsecond=0)
+            reference = ShopReference(
+                shop=order.exported.shop, number=numbers[order.id], shop_order_id=order.id, ordered_at=at
+            )
+            ids[order.id] = encode_id(imported.stored_id(self._label(order), reference))
+        views = {view.order_id: view for view in read_views(self._handler.store, list(ids.values()))} if ids else {}
+        return {shop_id: placed for shop_id, order_id in ids.items() if (placed := views[order_id].order.placed)}
+
+    def _link(self, row: ShopOrderRow, order: OrderSnapshot, placed: OrderPlaced) -> Outcome:
+        is_other = is_from_other_shop(order.id, placed) or times_conflict(order.created_at, placed.ordered_at)
+        if placed.shop == order.exported.shop and not is_other:
+            return self.update(replace(row, order_id=placed.order_id), order)
+        problem = (
+            "has the ID of an order that came from elsewhere. If they are different orders, set the shop's id_prefix; "
+            "otherwise complete it in the shop by hand"
+        )
+        return self._left(row, order, problem=problem if order.status == "open" else "", why="its ID is in use")
+
+    def _prepare(self, row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor) -> Outcome | OrderSubmission:
+        """Return the order to import, or else why it is left alone.
+
+        An order that was placed and completed since the connection is imported, because its goods left without being
+        deducted. It is held until an operator decides.
+        """
+        is_missed = order.status == "completed" and order.created_at >= cursor.connected_at and not row.problem
+        if not any(line.quantity > line.refunded for line in order.lines) and _has_only_virtual_lines(order):
+            return self._left(row, order, why="nothing to ship")
+        if order.created_at < cursor.start and order.status not in _FINAL:
+            is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
+            problem = "is open, but older than the start date. Ship it by hand, or import it with `shops sync --since`"
+            return self._left(row, order, problem=problem if is_recent else "", why="older than the start date")
+        if order.status != "open" and not is_missed:
+            problem = f"is {order.reason}" if order.needs_attention else ""
+            return self._left(row, order, problem=problem, why=order.reason or order.status)
+        try:
+            return to_submission(order, self._options)
+        except Refusal as refusal:
+            return self._refused(row, order, refusal)
+
+    def _import(self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]]) -> Iterator[Outcome]:
+        if self._intake is None:
+            for row, order, submission in new:
+                yield replace(self._left(row, order), action="import", detail=_describe(order, submission))
+            return
+        self._importing = {encode_id(item.order_id): self._command(item.order_id, order) for _, order, item in new}
+        outcomes = self._intake.accept([item for *_, item in new], [None] * len(new)) if new else []
+        for (row, order, submission), outcome in zip(new, outcomes, strict=True):
+            linked = replace(row, order_id=encode_id(outcome.order_id or ""))
+            if isinstance(outcome, Accepted):
+                result = self._importing[linked.order_id].results[-1]
+                detail = "; ".join([_describe(order, submission), *_summaries(result.changes)])
+                yield replace(self._synced(linked, order, result), action="import", detail=detail)
+            elif isinstance(outcome, Refused) and not outcome.is_known:
+                yield self._refused(row, order, Refusal(outcome.errors))
+            else:
+                [view] = read_views(self._handler.store, [linked.order_id])
+                yield self._link(row, order, require_placed(view))
+
+    def _follow_up(self, view: OrderView) -> Changes:
+        """Link a new order to the shop before any worker sees it. Its key may not be stored yet, so none is used."""
+        command, now = self._importing.get(view.order_id), require_placed(view).placed_at
+        context = CommandContext(
+            now=now, policy=self._handler.policy, actor=self._actor, key_store=None, dry_run=False, warehouses=()
+        )
+        return command.decide(view, context) if command else ()
+
+    def _refused(self, row: ShopOrderRow, order: OrderSnapshot, refusal: Refusal) -> Outcome:
+        problem = f"cannot be imported: {describe_refusal(refusal)}" if order.status == "open" else ""
+        return self._left(row, order, problem=problem, why=order.status)
+
+    def _left(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:
+        """Describe an order that Orderwright does not ship."""
+        label, problem = self._label(order), "" if order.status in _FINAL else problem
+        row = self._with_units(row, order, order.reserved)
+        row = replace(row, problem=problem and f"Order {label} of the shop {self._name} {problem}")
+        delay = self._recheck(order) if problem or order.status == "blocked" else DAILY if row.uncounted else None
+        return Outcome(
+            row=row, delay=delay, label=label, action="problem" if problem else "skip", detail=problem or why
+        )
+
+    def _synced(self, row: ShopOrderRow, order: OrderSnapshot | None, result: SyncResult) -> Outcome:
+        is_open = result.view.has_unshipped_goods() or (order is not None and order.status not in _FINAL)
+        if not (result.report and result.report.number == row.writing):
+            row = replace(row, writing=0, writing_until=None)
+        return Outcome(
+            row=replace(self._with_units(row, order, result.uncounted), problem=""),
+            order=order,
+            delay=self._recheck(order) if order and order.status == "blocked" else DAILY if is_open else None,
+            label=decode_id(row.order_id),
+            report=result.report,
+            complete=result.complete,
+        )
+
+    def _with_units(self, row: ShopOrderRow, order: OrderSnapshot | None, uncounted: Mapping[str, int]) -> ShopOrderRow:
+        return replace(
+            row,
+            failures=0,
+            uncounted=dict(+Counter(uncounted)) if order and order.status not in _FINAL else {},
+            included=dict(+Counter(order.reserved)) if order and self._stock_includes_orders else {},
+        )
+
+    def _recheck(self, order: OrderSnapshot) -> timedelta:
+        """Return when to look for a change that does not modify the order, such as a product's new SKU."""
+        return min(max((self._handler.now() - order.updated_at) / 10, _MIN_RECHECK), DAILY / 24)
+
+
+def _has_only_virtual_lines(order: OrderSnapshot) -> bool:
+    """Distinguish an order without physical goods from one whose lines are unreadable."""
+    try:
+        return bool(order.lines) or all(line.digital or not line.quantity for line in order.exported.amounts().lines)
+    except CommandRefused:
+        return False
+
+
+def _describe(order: OrderSnapshot, submission: OrderSubmission) -> str:
+    total = format_money(Money(amount=submission.total, currency=submission.currency))
+    return f"ordered {order.created_at:%Y-%m-%d}, {sum(line.quantity for line in submission.lines)} unit(s), {total}"
+
+
+def _summaries(changes: Changes) -> Iterator[str]:
+    for event in (event for _, events in changes for event in events):
+        is_routine = isinstance(event, ShopOrderRead) and not event.reason
+        if isinstance(event, TimelineEvent) and not (is_routine or isinstance(event, HoldPlaced)):
+            yield event.summary()

@@ -1,0 +1,46 @@
+"""What a pass did with each order and SKU."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Literal, NamedTuple
+
+from orderwright.application.ports.shop_store import ShopOrderRow
+from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+
+Action = Literal["import", "update", "report", "complete", "skip", "problem", "stock", "stock later"]
+
+
+class Entry(NamedTuple):
+    """One line of the report. `subject` is an order ID or a SKU."""
+
+    subject: str
+    action: Action
+    detail: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Outcome:
+    """The result of one read of an order. `delay` is the time until the next read, and `action` is None without news.
+
+    `report` or `complete` is the next write to `order`.
+    """
+
+    row: ShopOrderRow
+    delay: timedelta | None = None
+    label: str
+    order: OrderSnapshot | None = None
+    action: Action | None = None
+    detail: str = ""
+    report: ParcelReport | None = None
+    complete: bool = False
+
+    def entries(self, *, with_writes: bool = False) -> Iterator[Entry]:
+        if self.action:
+            yield Entry(self.label, self.action, self.detail)
+        if with_writes and self.report:
+            yield Entry(self.label, "report", describe_parcel(self.report))
+
+
+def describe_parcel(parcel: ParcelReport) -> str:
+    return f"parcel {parcel.number}, {sum(parcel.units.values())} unit(s) {parcel.carrier} {parcel.tracking}".strip()

@@ -1,0 +1,173 @@
+"""Match the parcels that have left with the shop's shipments, and find those that are still to be reported."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+
+from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
+from orderwright.application.shops.draft import Draft
+from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.shop_changes import can_still_ship
+from orderwright.domain.process.shop_connection import ParcelReported
+
+ACTIVE = frozenset({"open", "completed"})
+"""The statuses in which the shop accepts a report."""
+
+
+def staff_parcels(view: OrderView) -> dict[int, Fulfillment]:
+    """Return the unshipped parcels that the shop's own staff ship. Only these can have left without a report."""
+    return {
+        number: parcel
+        for number, parcel in view.fulfillments.items()
+        if parcel.created
+        and parcel.created.warehouse
+        and parcel.created.sender in {"person", "customer"}
+        and not (parcel.handed_over or parcel.stood_down)
+    }
+
+
+def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool) -> None:
+    """Record the parcels that the shop has, and those that were shipped in the shop."""
+    _match(draft, order)
+    matched = {report.shipment for report in draft.view.process.shop.reports}.union(draft.before.shipments)
+    numbers = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
+    for shipment in order.shipments:
+        if shipment.id not in matched and shipment.tracking not in numbers:
+            _follow_shipment(draft, shipment)
+    is_explained = any(conflict.hold for conflict in draft.view.process.shop.conflicts) and order.shipments
+    if order.status == "completed" != draft.before.status and draft.unshipped() and not is_explained:
+        _follow_completion(draft)
+    if is_first_read and order.status == "completed":  # the customer was told before the shop was connected
+        for number in _unreported(draft):
+            mark_reported(draft, number)
+    draft.remember(shipments=tuple(sorted(shipment.id for shipment in order.shipments)))
+    if order.status in ACTIVE:
+        _check_reports(draft, order)
+
+
+def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
+    """Return the first parcel to report. Turn what cannot be reported into a conflict."""
+    for number, parcel in _unreported(draft).items():
+        if order.status not in ACTIVE:
+            status = order.reason or f"{order.status} in the shop"
+            draft.conflict(f"parcel {number} has shipped, but the order is {status}", once=True)
+            continue
+        remaining = Counter({line.id: line.quantity for line in order.lines})
+        for shipment in order.shipments:
+            remaining.subtract(shipment.units)
+        units = draft.totals(parcel.units)
+        if not units or units - remaining:
+            draft.conflict(_mismatch(number), once=True)
+        if units := units & remaining:
+            shown = parcel.as_shipped()
+            tracking = _tracking(parcel)
+            carrier = shown.carrier if tracking and shown.carrier != "manual" else ""
+            return ParcelReport(
+                number=number, units=dict(units), tracking=tracking, carrier=carrier, tracking_url=shown.tracking_url
+            )
+        mark_reported(draft, number)
+    return None
+
+
+def has_unreported(draft: Draft) -> bool:
+    return bool(_unreported(draft))
+
+
+def mark_reported(draft: Draft, number: int, shipment: str = "") -> None:
+    tracking = _tracking(draft.view.fulfillments[number])
+    draft.record(ParcelReported(parcel=number, shipment=shipment, tracking=tracking, at=draft.context.now))
+
+
+def _unreported(draft: Draft) -> dict[int, Fulfillment]:
+    reported = {report.parcel for report in draft.view.process.shop.reports}
+    return {
+        number: parcel
+        for number, parcel in sorted(draft.view.fulfillments.items())
+        if parcel.handed_over and parcel.created and parcel.created.warehouse and number not in reported
+    }
+
+
+def _tracking(parcel: Fulfillment) -> str:
+    shown = parcel.as_shipped()
+    return (shown.tracking or "") if shown.is_numbered and not parcel.is_pickup() else ""
+
+
+def _mismatch(number: int) -> str:
+    return (
+        f"parcel {number} has shipped, but its contents differ from what the shop has left to ship or recorded for it"
+    )
+
+
+def _match(draft: Draft, order: OrderSnapshot) -> None:
+    """Pair parcels with unmatched shipments, exact pairs first. Parcels in one box share their tracking number."""
+    for is_exact in (True, False):
+        for number, parcel in _unreported(draft).items():
+            used, units = {report.shipment for report in draft.view.process.shop.reports}, draft.totals(parcel.units)
+            for shipment in (shipment for shipment in order.shipments if shipment.id not in used):
+                has_same_units = not shipment.units or Counter(shipment.units) == units
+                if _is_same(shipment, number, _tracking(parcel), units) and (has_same_units or not is_exact):
+                    mark_reported(draft, number, shipment.id)
+                    if not has_same_units:
+                        draft.conflict(_mismatch(number), once=True)
+                    break
+
+
+def _is_same(shipment: Shipment, number: int, tracking: str, units: Counter[str]) -> bool:
+    if shipment.parcel and shipment.parcel == number and not shipment.tracking:
+        return True
+    if shipment.tracking:
+        return shipment.tracking.replace(" ", "").upper() == tracking.replace(" ", "").upper()
+    return bool(shipment.units) and not Counter(shipment.units) - units
+
+
+def _follow_shipment(draft: Draft, shipment: Shipment) -> None:
+    """Ship the one parcel that staff must have meant, or else report a conflict."""
+    fitting = [] if has_unreported(draft) else list(_fitting_parcels(draft, shipment))
+    exact = [(number, lines) for number, lines in fitting if lines is None]
+    if len(exact) == 1 or len(fitting) == 1:
+        number, lines = (exact or fitting)[0]
+        if not draft.run(ShipParcel, parcel=number, tracking=shipment.tracking, carrier=shipment.carrier, lines=lines):
+            mark_reported(draft, number, shipment.id)
+            return
+    skus = {line.id: line.sku for line in (*draft.before.lines, *draft.read.lines)}
+    goods = ", ".join(
+        f"{count} x {skus.get(line_id, 'an item')}" for line_id, count in list(shipment.units.items())[:10]
+    )
+    details = "; ".join(filter(None, (goods, shipment.tracking and f"tracking number {shipment.tracking}")))
+    draft.conflict(f"the shop has a shipment that matches no parcel ({details or 'no details'})")
+
+
+def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Mapping[int, int] | None]]:
+    """Yield each staff parcel that contains the shipment, with the shipped lines if they are not all of it."""
+    for number, parcel in staff_parcels(draft.view).items():
+        lines, units = draft.by_shop_line(parcel.units), draft.totals(parcel.units)
+        if Counter(shipment.units) == units or (not shipment.units and shipment.tracking == parcel.tracking):
+            yield number, None
+        elif shipment.units and not Counter(shipment.units) - units and all(len(lines[i]) == 1 for i in shipment.units):
+            yield number, {min(lines[line_id]): count for line_id, count in shipment.units.items()}
+
+
+def _follow_completion(draft: Draft) -> None:
+    """Ship the order's only parcel if staff have it. With several, `completed` may mean only the first."""
+    parcels, view = staff_parcels(draft.view), draft.view
+    unshipped = Counter({line_id: lines.total() for line_id, lines in draft.unshipped().items()})
+    for number, parcel in parcels.items():
+        is_only_parcel = parcel.picking and draft.totals(parcel.units) == unshipped and not has_unreported(draft)
+        if is_only_parcel and not view.order.holds and not draft.run(ShipParcel, parcel=number):
+            return
+    if can_still_ship(draft.view):
+        draft.conflict("the order was completed in the shop, but Orderwright still has goods to ship")
+
+
+def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
+    """Report what has changed on either side since a parcel was reported. A parcel is never reported again."""
+    shipments = {shipment.id: shipment for shipment in order.shipments}
+    for report in (report for report in draft.view.process.shop.reports if report.shipment):
+        tracking = _tracking(draft.view.fulfillments[report.parcel])
+        if report.shipment not in shipments:
+            draft.conflict(f"the shipment of parcel {report.parcel} was removed in the shop", once=True)
+        elif tracking not in {report.tracking, shipments[report.shipment].tracking}:
+            draft.conflict(
+                f"the shop lacks the corrected tracking number {tracking} of parcel {report.parcel}", once=True
+            )

@@ -1,0 +1,144 @@
+"""Calculate the stock that a shop may offer.
+
+The units on sale are those on hand, less all units that orders from any source still need, less the units that shops
+have reserved for orders which Orderwright has not taken, less the safety stock.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from orderwright.application.bundles.stock import complete_bundles
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.engine.batch_processor import TransactionalStore
+from orderwright.application.engine.job_queue_repair import PAGE, read_views
+from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.ports.shop_store import ShopOrderRow
+from orderwright.application.projections.query_interface import ReadModels
+from orderwright.application.shops.api import Product
+from orderwright.domain.bundles import Component, Recipe
+from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.stock import Stock
+from orderwright.domain.streams import split_fulfillment_id, stock_stream
+
+
+class _Demand(NamedTuple):
+    """An order's units of one SKU that were in no parcel when it had `parcels` parcels."""
+
+    units: int
+    parcels: int
+
+
+class Catalog(NamedTuple):
+    """A shop's products: `publishable`, with the recipe of each (of itself, unless it is a bundle), and the others."""
+
+    publishable: Sequence[tuple[Product, Recipe]]
+    without_sku: Sequence[Product]
+    shared_sku: Sequence[Product]
+    unknown: Sequence[Product]
+    not_counted: Sequence[Product]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SaleableStock:
+    """`warehouses` are those with tracked stock. `untracked` holds the encoded SKUs that the others supply."""
+
+    store: TransactionalStore
+    models: ReadModels
+    unshipped_orders: Callable[[], Sequence[str]]
+    warehouses: Sequence[str]
+    untracked: Collection[str]
+
+    def classify(self, products: Iterable[Product]) -> Catalog:
+        products, known = list(products), self._known_skus()
+        uses = Counter(product.sku for product in products)
+        recipes = self.store.bundles.recipes({encode_id(sku) for sku in uses if sku})
+        publishable, without_sku, shared, unknown, not_counted = [], [], [], [], []
+        for product in products:
+            sku = encode_id(product.sku) if product.sku else ""
+            recipe = recipes.get(sku) or (Component(sku=sku, quantity=1),)
+            skus = {part.sku for part in recipe}
+            if not sku:
+                without_sku.append(product)
+            elif any(part in self.untracked for part in skus):
+                continue
+            elif not skus <= known:
+                unknown.append(product)
+            elif uses[product.sku] > 1:
+                shared.append(product)
+            elif product.quantity is None:
+                not_counted.append(product)
+            else:
+                publishable.append((product, recipe))
+        return Catalog(publishable, without_sku, shared, unknown, not_counted)
+
+    def quantities(
+        self, products: Sequence[tuple[Product, Recipe]], uncounted: Counter[str], safety_stock: int
+    ) -> Iterator[tuple[Product, int]]:
+        """Yield the units on sale. `uncounted` is by the shops' SKUs, which may be bundles."""
+        recipes = self.store.bundles.recipes({encode_id(sku) for sku in uncounted})
+        reserved = Counter[str]()
+        for sku, count in uncounted.items():
+            for part in recipes.get(encode_id(sku)) or (Component(sku=encode_id(sku), quantity=1),):
+                reserved[part.sku] += count * part.quantity
+        demand = self._demand()  # before the stock, so that an allocation in between cannot be missed
+        for page in batches(products, PAGE):
+            stocks = self._stocks({part.sku for _, recipe in page for part in recipe})
+            free = {
+                decode_id(sku): _free(list(levels.values()), demand.get(sku, {})) - reserved[sku] - safety_stock
+                for sku, levels in stocks.items()
+            }
+            for product, recipe in page:
+                in_one_warehouse = sum(
+                    complete_bundles(recipe, {decode_id(p.sku): stocks[p.sku][name].unallocated() for p in recipe})
+                    for name in self.warehouses
+                )
+                yield product, min(in_one_warehouse, complete_bundles(recipe, free))
+
+    def _known_skus(self) -> set[str]:
+        known, after = set[str](), None
+        while rows := self.models.stock(after=after, limit=10_000):
+            known |= {row.sku for row in rows if row.known and row.warehouse in self.warehouses}
+            after = rows[-1].warehouse, rows[-1].sku
+        return known
+
+    def _demand(self) -> Mapping[str, Mapping[str, _Demand]]:
+        """Return, by SKU and order, the units that are backordered or wait for their allocation."""
+        demand = defaultdict[str, dict[str, _Demand]](dict)
+        for order_ids in batches(self.unshipped_orders(), PAGE):
+            for view in read_views(self.store, order_ids):
+                digital = {line.number for line in require_placed(view).lines if line.digital}
+                for units in (units for units in view.order.to_plan() if units.line not in digital):
+                    earlier = demand[units.sku].get(view.order_id, _Demand(0, 0)).units
+                    demand[units.sku][view.order_id] = _Demand(
+                        earlier + units.quantity, max(view.fulfillments, default=0)
+                    )
+        return demand
+
+    def _stocks(self, skus: Collection[str]) -> dict[str, dict[str, Stock]]:
+        cache = StockCache(self.store.stock, self.store.now, save_snapshots=False)
+        streams = [stock_stream(name, sku) for sku in skus for name in self.warehouses]
+        cache.read(streams)
+        book = cache.book(streams)
+        return {sku: {name: book[stock_stream(name, sku)] for name in self.warehouses} for sku in skus}
+
+
+def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Counter[str], Counter[str]]:
+    """Return the sum of all shops' `uncounted` units, and of this shop's `included` units."""
+    uncounted, included = Counter[str](), Counter[str]()
+    for name, row in rows:
+        uncounted.update(row.uncounted)
+        included.update(row.included if name == shop else {})
+    return uncounted, included
+
+
+def _free(levels: Sequence[Stock], demand: Mapping[str, _Demand]) -> int:
+    """Subtract the demand, except for the part that was allocated after the orders were read."""
+    missing = Counter({order_id: item.units for order_id, item in demand.items()})
+    for parcel, quantity in (item for stock in levels for item in stock.allocations.items()):
+        order_id, number = split_fulfillment_id(parcel)
+        if order_id in demand and number > demand[order_id].parcels:
+            missing[order_id] -= quantity
+    return sum(stock.unallocated() for stock in levels) - (+missing).total()

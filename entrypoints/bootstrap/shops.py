@@ -1,0 +1,120 @@
+"""Build the components that synchronize connected shops."""
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from dataclasses import replace
+from functools import partial
+
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
+from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.shops.api import ShopApi
+from orderwright.application.shops.calls import ShopCalls
+from orderwright.application.shops.check import check_shop
+from orderwright.application.shops.connector import ShopConnector
+from orderwright.application.shops.order_queue import OrderQueue
+from orderwright.application.shops.orders import ShopOrders
+from orderwright.application.shops.stock import SaleableStock
+from orderwright.application.shops.stock_publisher import StockPublisher
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.id_encoding import encode_id
+from orderwright.entrypoints.bootstrap import processes
+from orderwright.entrypoints.bootstrap.dependency_container import Runtime
+from orderwright.entrypoints.bootstrap.process_config import breaker_limits
+from orderwright.infrastructure.shops.platform import Platform, ShopContext
+from orderwright.infrastructure.shops.platforms import PLATFORMS
+from orderwright.workers.shop_sync import ShopSync
+
+Sleep = Callable[[float], object]
+WEBHOOK_KIND = "shop order"
+
+
+def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Sleep = time.sleep) -> ShopConnector:
+    """Build a shop's connector. With `dry_run`, only its `preview` may be used."""
+    shop, store, api = _settings(runtime, name), runtime.storage.store(), _api(runtime, name, sleep)
+    breakers, limits = runtime.breakers.breakers("shop-sync"), breaker_limits(runtime.settings)
+    # A connector makes few calls, one at a time, so its breaker needs a longer window than a worker's.
+    breakers.set_limits(replace(limits, window_s=20 * limits.window_s, open_cap_s=4 * limits.open_cap_s, permits=1))
+    calls = ShopCalls(name, api, breakers)
+    stores = tuple(warehouse.id for warehouse in runtime.settings.warehouses)
+    orders = ShopOrders(
+        name,
+        shop,
+        ImportOptions(id_prefix=shop.id_prefix, include_unpaid=True, zone=runtime.settings.zone, stores=stores),
+        runtime.handler(dry_run=dry_run),
+        None if dry_run else lambda follow_up: processes.intake(runtime, f"shop:{name}", follow_up=follow_up),
+        stock_includes_orders=api.stock_includes_orders,
+    )
+    queue = OrderQueue(
+        name=name,
+        calls=calls,
+        orders=orders,
+        store=store.shops,
+        now=store.now,
+        tracking_url=runtime.queries.tracking_url(),
+        notifies=shop.emails == "shop",
+    )
+    stock = StockPublisher(name=name, settings=shop, calls=calls, saleable=_saleable(runtime), store=store.shops)
+    return ShopConnector(
+        name=name, calls=calls, queue=queue, stock=stock, store=store.shops, open_feed=store.open_feed, now=store.now
+    )
+
+
+def process(runtime: Runtime, heartbeat: HeartbeatPort) -> ShopSync:
+    """Build the process that synchronizes all shops."""
+    connectors = {name: connector(runtime, name) for name in runtime.settings.shops}
+    leases = runtime.coordination.leases("shop-sync")
+    return ShopSync(connectors, leases, runtime.storage.store().head, heartbeat, runtime.settings.grace_s)
+
+
+def check(runtime: Runtime, name: str) -> Iterator[Finding]:
+    publishes_stock = _settings(runtime, name).publish_stock
+    return check_shop(_api(runtime, name, time.sleep), _saleable(runtime), publishes_stock=publishes_stock)
+
+
+def webhook_sources(runtime: Runtime) -> Iterator[tuple[str, WebhookSource]]:
+    """Yield the name and webhook source of each shop that has a signing secret. An event's `service` is that name."""
+    for name, shop in runtime.settings.shops.items():
+        platform = PLATFORMS[shop.platform]
+        if platform.webhook_secrets(shop):
+            yield (
+                name,
+                WebhookSource(
+                    signature_header=platform.signature_header,
+                    secrets=partial(platform.webhook_secrets, shop),
+                    verify=platform.verify,
+                    parse=partial(_parse_webhook, name, platform),
+                ),
+            )
+
+
+def _parse_webhook(name: str, platform: Platform, body: bytes) -> WebhookEvent | None:
+    order = "" if platform.is_ping(body) else platform.order_in_webhook(body)
+    return WebhookEvent(service=name, id=order, kind=WEBHOOK_KIND, about=order) if order else None
+
+
+def _settings(runtime: Runtime, name: str) -> ShopSettings:
+    if name not in (shops := runtime.settings.shops):
+        advice = f"use one of {', '.join(shops)}" if shops else "add it (docs/how-to/connect-a-shop.md)"
+        raise Misconfigured(f"{name[:40]!a} is not in the `shops` setting; {advice}")
+    return shops[name]
+
+
+def _api(runtime: Runtime, name: str, sleep: Sleep) -> ShopApi:
+    shop, exit_stack = _settings(runtime, name), ExitStack()
+    runtime.on_close(exit_stack.close)
+    return PLATFORMS[shop.platform].build(ShopContext(name, shop, exit_stack, sleep))
+
+
+def _saleable(runtime: Runtime) -> SaleableStock:
+    warehouses, store = runtime.settings.warehouses, runtime.storage.store()
+    return SaleableStock(
+        store=store,
+        models=runtime.storage.read_models().on_primary(),
+        unshipped_orders=store.shops.unshipped_orders,
+        warehouses=[warehouse.id for warehouse in warehouses if warehouse.track_stock],
+        untracked={encode_id(sku) for warehouse in warehouses for sku in warehouse.skus or ()},
+    )

@@ -1,0 +1,122 @@
+"""`orderwright shops` and `orderwright shop-sync`: check and synchronize connected shops."""
+
+import sys
+from collections import Counter
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.entrypoints.cli.app import app as root
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.background_processes import WithParent, serve
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.time_options import parse_time_option
+from orderwright.entrypoints.cli.write_command_options import DryRun
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from orderwright.application.shops.pass_report import Entry
+
+app = group("shops", "Connect a WooCommerce or Shopify shop: read its orders, and report parcels and stock to it.")
+
+Shop = Annotated[str, typer.Argument(help="name of the shop in the `shops` setting")]
+LEASE_WAIT_S = 90.0
+_TOTALS = {
+    "import": "order(s) imported",
+    "update": "order(s) updated",
+    "report": "parcel(s) reported",
+    "stock": "stock figure(s) changed",
+    "skip": "order(s) skipped",
+    "problem": "problem(s)",
+}
+
+
+@command(root, "shop-sync")
+def shop_sync(cli: Cli, *, with_parent: WithParent = False) -> int:
+    """Synchronize all connected shops continuously."""
+    from orderwright.entrypoints.bootstrap import shops
+
+    return serve(cli, "shop-sync", shops.process, with_parent=with_parent)
+
+
+@command(app, "check", data=True)
+def check(cli: Cli, shop: Shop) -> int:
+    """Verify a shop's credentials, permissions and SKUs, and say what to fix. Exits with 1 if a check fails."""
+    from orderwright.entrypoints.bootstrap import shops
+
+    with cli.runtime() as runtime:
+        findings = list(shops.check(runtime, shop))
+    cli.rows([asdict(finding) for finding in findings], ["state", "check", "why", "fix"])
+    return FAILED if any(finding.state == "fail" for finding in findings) else 0
+
+
+@command(app, "sync", data=True)
+def sync(
+    cli: Cli,
+    shop: Shop,
+    since: Annotated[
+        str | None,
+        typer.Option(
+            metavar="DATE",
+            help="import the open orders placed since this date or time; required for the first connection. Later, "
+            "it reads all changes since then again, and an earlier date replaces the start date",
+        ),
+    ] = None,
+    *,
+    dry_run: DryRun = False,
+    yes: Annotated[bool, typer.Option("--yes", help="on a terminal, do not ask before using a new start date")] = False,
+) -> int:
+    """Make one pass: read the shop's changes, report parcels, and publish stock if that is on.
+
+    Exits with 1 if an order or the stock has a problem.
+    """
+    from orderwright.application.feed.subscriptions import lease_name
+    from orderwright.application.shops.connector import subscription_name
+    from orderwright.entrypoints.bootstrap import shops
+
+    start = parse_time_option(cli, since, "--since") if since else None
+    with cli.runtime() as runtime:
+        store = runtime.storage.store().shops
+        is_new_start = start is not None and not ((cursor := store.cursor(shop)) and cursor.start <= start)
+        if dry_run or (is_new_start and not yes and sys.stdin.isatty()):
+            code = _show(cli, shops.connector(runtime, shop, dry_run=True).preview(start), "dry run: ")
+            if dry_run:
+                return code
+            typer.confirm("The imported orders will ship. Continue?", abort=True, err=True)
+        connector, leases = shops.connector(runtime, shop), runtime.coordination.leases("cli")
+        with leases.hold(lease_name(subscription_name(shop)), wait_s=LEASE_WAIT_S, outside=True) as lease:
+            store.wake_problems(shop)
+            return _show(cli, connector.sync(lease, since=start), "")
+
+
+@command(app, "disconnect")
+def disconnect(cli: Cli, shop: Shop) -> None:
+    """Forget the start date and progress of a shop that is no longer in the settings. Its imported orders stay."""
+    from orderwright.application.feed.subscriptions import lease_name
+    from orderwright.application.shops.connector import subscription_name
+
+    if shop in cli.settings.shops:
+        raise Usage(f"remove {shop} from the `shops` setting and restart `orderwright shop-sync` first")
+    with cli.runtime() as runtime:
+        name = subscription_name(shop)
+        with runtime.coordination.leases("cli").hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
+            if not runtime.storage.store().shops.forget(shop):
+                raise Usage(f"no shop named {shop} is connected")
+            runtime.open_feed().delete_subscription(name, lease.guard)
+    cli.echo(f"disconnected the shop {shop}")
+
+
+def _show(cli: Cli, entries: "Iterable[Entry]", prefix: str) -> int:
+    counts = Counter[str]()
+
+    def count(entry: "Entry") -> dict[str, object]:
+        counts[entry.action] += 1
+        return entry._asdict()
+
+    cli.rows(map(count, entries), ["action", "subject", "detail"], empty="nothing has changed")
+    if counts:
+        cli.echo(prefix + ", ".join(f"{counts[action]} {text}" for action, text in _TOTALS.items() if counts[action]))
+    return FAILED if counts["problem"] else 0

@@ -1,0 +1,98 @@
+-- The progress of connected shops, and the queue of their orders to read.
+
+-- name: cursor
+SELECT s.start, s.connected_at, s.position, s.swept_at FROM shops s WHERE s.name = %(shop)s
+
+-- name: save_cursor
+INSERT INTO shops AS s (name, start, connected_at, position, swept_at)
+VALUES (%(shop)s, %(start)s, %(connected_at)s, %(position)s, %(swept_at)s)
+ON CONFLICT (name) DO UPDATE
+SET start = excluded.start, position = excluded.position, swept_at = excluded.swept_at,
+    listed_at = CASE WHEN %(is_current)s THEN clock_timestamp() ELSE s.listed_at END
+
+-- name: save_error
+UPDATE shops SET error = %(error)s WHERE name = %(shop)s AND error <> %(error)s
+
+-- name: save_stock_error
+UPDATE shops s
+SET stock_error = %(error)s, stock_published_at = CASE %(error)s WHEN '' THEN clock_timestamp() ELSE s.stock_published_at END
+WHERE s.name = %(shop)s
+
+-- name: enqueue
+INSERT INTO shop_orders AS o (shop, shop_order_id, modified_at, due_at)
+SELECT %(shop)s, n.id, CASE WHEN n.at < %(final_before)s THEN n.at END, clock_timestamp()
+FROM unnest(%(ids)s::text[], %(times)s::timestamptz[]) AS n(id, at)
+ON CONFLICT (shop, shop_order_id) DO UPDATE
+SET modified_at = excluded.modified_at, is_unread = true, due_at = least(o.due_at, excluded.due_at)
+WHERE (o.modified_at = excluded.modified_at) IS NOT TRUE
+
+-- name: wake
+INSERT INTO shop_orders (shop, shop_order_id, due_at)
+SELECT s.name, %(id)s, clock_timestamp() FROM shops s WHERE s.name = %(shop)s
+ON CONFLICT (shop, shop_order_id) DO UPDATE SET due_at = excluded.due_at
+
+-- name: wake_orders
+UPDATE shop_orders o SET due_at = least(o.due_at, clock_timestamp())
+WHERE o.order_id = ANY (%(orders)s::text[]) AND o.order_id <> '' AND o.shop = %(shop)s
+
+-- name: wake_problems
+UPDATE shop_orders o SET due_at = least(o.due_at, clock_timestamp())
+WHERE o.shop = %(shop)s AND o.due_at IS NOT NULL AND (o.problem <> '' OR o.failures > 0)
+
+-- name: due
+-- The subquery makes the time a constant, which the index can use.
+SELECT d.* FROM unnest(ARRAY[false, true]) AS k(is_new) CROSS JOIN LATERAL (
+    SELECT {columns} FROM shop_orders o
+    WHERE o.shop = %(shop)s AND (o.order_id = '') = k.is_new AND o.due_at <= (SELECT clock_timestamp())
+    ORDER BY o.due_at LIMIT %(limit)s) AS d
+LIMIT %(limit)s
+
+-- name: pending
+SELECT o.shop_order_id FROM shop_orders o
+WHERE o.shop = %(shop)s AND o.due_at IS NOT NULL AND (o.due_at <= clock_timestamp() OR o.problem <> '')
+UNION
+SELECT o.shop_order_id FROM shop_orders o
+WHERE o.order_id = ANY (%(orders)s::text[]) AND o.order_id <> '' AND o.shop = %(shop)s
+
+-- name: columns
+o.shop_order_id, o.order_id, o.due_at, o.failures, o.writing, o.writing_until, o.uncounted, o.included, o.problem
+
+-- name: rows
+SELECT {columns} FROM shop_orders o WHERE o.shop = %(shop)s AND o.shop_order_id = ANY (%(ids)s::text[])
+
+-- name: save
+UPDATE shop_orders o
+SET order_id = %(order_id)s, failures = %(failures)s, writing = %(writing)s, writing_until = %(writing_until)s,
+    uncounted = %(uncounted)s, included = %(included)s, is_unread = o.is_unread AND %(failures)s > 0,
+    problem = %(problem)s, problem_since = CASE WHEN %(problem)s <> '' THEN coalesce(o.problem_since, clock_timestamp()) END,
+    due_at = CASE WHEN o.due_at > %(due_at)s AND o.due_at <= clock_timestamp() AND %(failures)s = 0 THEN o.due_at
+        ELSE clock_timestamp() + %(delay)s::interval END
+WHERE (o.shop, o.shop_order_id) = (%(shop)s, %(shop_order_id)s)
+
+-- name: has_unread
+SELECT EXISTS (
+    SELECT FROM shop_orders o WHERE o.shop = %(shop)s AND o.due_at IS NOT NULL AND (o.is_unread OR o.writing > 0))
+
+-- name: units
+SELECT o.shop, {columns} FROM shop_orders o WHERE o.uncounted IS NOT NULL OR o.included IS NOT NULL
+
+-- name: unshipped_orders
+-- The read model can lag, so the orders that it has not seen come from the log.
+SELECT s.order_id FROM order_summary_v1 s
+WHERE s.stage = ANY (%(stages)s::text[]) AND s.units > s.units_cancelled + s.units_shipped
+UNION
+SELECT e.data ->> 'order_id' FROM events e
+WHERE e.position > (SELECT coalesce(min(c.position), 0) FROM checkpoints c WHERE c.model = 'order_summary')
+  AND e.type = 'OrderPlaced'
+
+-- name: health
+SELECT s.name, extract(epoch FROM clock_timestamp() - least(s.listed_at, q.oldest))::double precision, q.backlog,
+    (SELECT count(*) FROM shop_orders o WHERE o.shop = s.name AND o.problem_since IS NOT NULL),
+    s.error, s.stock_error, s.stock_published_at
+FROM shops s CROSS JOIN LATERAL (
+    SELECT min(o.due_at) AS oldest, count(*) AS backlog FROM shop_orders o
+    WHERE o.shop = s.name AND o.due_at <= (SELECT clock_timestamp())) AS q
+ORDER BY s.name
+
+-- name: forget
+DELETE FROM shops WHERE name = %(shop)s RETURNING name

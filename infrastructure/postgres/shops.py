@@ -1,0 +1,100 @@
+"""Stores the progress of connected shops in PostgreSQL."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, fields
+from datetime import datetime, timedelta
+from typing import Any
+
+from psycopg.types.json import Jsonb
+
+from orderwright.application.ports.event_feed import Guard
+from orderwright.application.ports.shop_store import ShopCursor, ShopHealth, ShopOrderRow
+from orderwright.application.projections.order_stages import OPEN
+from orderwright.infrastructure.postgres.database import Database, transaction
+from orderwright.infrastructure.postgres.queries import load
+
+_SQL = {name: text.replace(b"{columns}", load("shops")["columns"]) for name, text in load("shops").items()}
+_UNITS = ("uncounted", "included")
+
+
+class PostgresShops:
+    """Implements `ShopStore`. Thread-safe."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def cursor(self, shop: str) -> ShopCursor | None:
+        return next((ShopCursor(*row) for row in self._run("cursor", shop=shop)), None)
+
+    def save_cursor(self, shop: str, cursor: ShopCursor, guard: Guard, *, is_current: bool) -> None:
+        with self._database.connection() as connection, transaction(connection):
+            guard(connection)
+            connection.execute(_SQL["save_cursor"], {"shop": shop, "is_current": is_current, **cursor._asdict()})
+
+    def save_error(self, shop: str, error: str, *, of_stock: bool = False) -> None:
+        self._run("save_stock_error" if of_stock else "save_error", shop=shop, error=_printable(error))
+
+    def enqueue(self, shop: str, modified: Mapping[str, datetime], final_before: datetime) -> None:
+        if modified:
+            self._run("enqueue", shop=shop, ids=[*modified], times=[*modified.values()], final_before=final_before)
+
+    def wake(self, shop: str, shop_order_id: str) -> None:
+        self._run("wake", shop=shop, id=shop_order_id)
+
+    def wake_orders(self, shop: str, order_ids: Sequence[str]) -> None:
+        if order_ids:
+            self._run("wake_orders", shop=shop, orders=list(order_ids))
+
+    def wake_problems(self, shop: str) -> None:
+        self._run("wake_problems", shop=shop)
+
+    def due(self, shop: str, limit: int) -> Sequence[ShopOrderRow]:
+        return [_row(row) for row in self._run("due", shop=shop, limit=limit)]
+
+    def pending(self, shop: str, order_ids: Sequence[str]) -> Sequence[str]:
+        return [key for (key,) in self._run("pending", shop=shop, orders=list(order_ids))]
+
+    def rows(self, shop: str, ids: Sequence[str]) -> Sequence[ShopOrderRow]:
+        return [_row(row) for row in self._run("rows", shop=shop, ids=list(ids))]
+
+    def save(self, shop: str, rows: Sequence[tuple[ShopOrderRow, timedelta | None]], guard: Guard) -> None:
+        arguments = [
+            asdict(row)
+            | {name: Jsonb(dict(units)) if (units := getattr(row, name)) else None for name in _UNITS}
+            | {"shop": shop, "delay": delay, "problem": _printable(row.problem)}
+            for row, delay in rows
+        ]
+        with self._database.connection() as connection, transaction(connection):
+            guard(connection)
+            for values in arguments:
+                connection.execute(_SQL["save"], values, prepare=False)
+
+    def has_unread(self, shop: str) -> bool:
+        return bool(self._run("has_unread", shop=shop)[0][0])
+
+    def units(self) -> Iterator[tuple[str, ShopOrderRow]]:
+        return ((shop, _row(row)) for shop, *row in self._run("units"))
+
+    def unshipped_orders(self) -> Sequence[str]:
+        return [order_id for (order_id,) in self._run("unshipped_orders", stages=list(OPEN))]
+
+    def health(self) -> Sequence[ShopHealth]:
+        return [ShopHealth(*row) for row in self._run("health")]
+
+    def forget(self, shop: str) -> bool:
+        return bool(self._run("forget", shop=shop))
+
+    def _run(self, name: str, **arguments: object) -> list[Any]:
+        with self._database.connection() as connection:
+            # Not prepared, because a plan cached while the table was small would scan all of it.
+            result = connection.execute(_SQL[name], arguments, prepare=False)
+            return result.fetchall() if result.description else []
+
+
+def _row(values: Sequence[Any]) -> ShopOrderRow:
+    named = dict(zip((field.name for field in fields(ShopOrderRow)), values, strict=True))
+    return ShopOrderRow(**named | {name: named[name] or {} for name in _UNITS})
+
+
+def _printable(text: str) -> str:
+    return "".join(filter(str.isprintable, text[:1000]))
