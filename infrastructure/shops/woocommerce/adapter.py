@@ -130,10 +130,13 @@ class WooCommerceApi:
 
     def _related(self, order: str, name: str) -> list[JsonObject]:
         path = f"/orders/{order}/{name}"
-        if name == "refunds":
-            items = list(self._client.all(path, _fields="id,amount,line_items,shipping_lines"))
-        else:  # these lists have no pages
-            items = sorted(self._client.page(path).items, key=lambda item: item["id"])
+        try:
+            if name == "refunds":
+                items = list(self._client.all(path, _fields="id,amount,line_items,shipping_lines"))
+            else:  # these lists have no pages
+                items = sorted(self._client.page(path).items, key=lambda item: item["id"])
+        except Refused as error:  # the order may have been deleted a moment ago
+            raise Transient(f"cannot read the {name} of the shop's order {order}: {error}") from error
         return [JsonObject(item, f"{name}.") for item in items]
 
 

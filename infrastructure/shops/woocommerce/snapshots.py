@@ -69,9 +69,10 @@ def snapshot(
         raw=source,
     )
     try:
-        result = replace(result, shipments=_shipments(source, related))
+        result = replace(result, shipments=_reports(source, related))
         result = replace(result, reserved=_reserved(source, kinds))
         result = replace(result, **_lines_and_refunds(source, kinds, related))
+        result = replace(result, shipments=[*result.shipments, *_staff_shipments(source, related)])
     except CommandRefused as error:
         exported.problem = error
     return result
@@ -117,10 +118,13 @@ def _status(name: str, settings: ShopSettings, *, on_delivery: bool) -> tuple[Sh
     return _STATUSES.get(name, ("unpaid", f"in the status {name[:40]!r}, which is not in ship_statuses"))
 
 
-def _shipments(order: JsonObject, related: Related) -> list[Shipment]:
+def _reports(order: JsonObject, related: Related) -> list[Shipment]:
+    notes = related("notes") if meta_data(order).has(REPORTED) else []
+    return [shipment for note in notes if (shipment := shipments.from_note(note))]
+
+
+def _staff_shipments(order: JsonObject, related: Related) -> list[Shipment]:
     meta, found = meta_data(order), list[Shipment | None]()
-    if meta.has(REPORTED):
-        found += map(shipments.from_note, related("notes"))
     if meta.text("_fulfillment_status") in {"fulfilled", "partially_fulfilled"}:
         try:
             found += map(shipments.from_fulfillment, related("fulfillments"))
