@@ -337,6 +337,8 @@ class FakeWooCommerce(FakeShop):
         return self._view_product(product)
 
     def _view_product(self, product):
+        if self.options[MANAGE_STOCK] == "no":
+            return product | {"manage_stock": False}
         if not (parent := self.products.get(product["parent_id"])):
             return product
         inherited = {"manage_stock": "parent", "stock_quantity": parent["stock_quantity"]}

@@ -239,7 +239,7 @@ def test_stock_is_written_only_where_it_is_unchanged_and_counted(woo, connect):
         *("written", "changed", Poison, "written", Poison)
     ]
     assert [woo.available(sku) for sku in ("CUP", "TEA", "SHIRT-S", "SHIRT-M")] == [7, 4, 7, 50]
-    woo.options[MANAGE_STOCK] = "no"
+    on_request(woo, "/batch", lambda: woo.options.update({MANAGE_STOCK: "no"}))
     assert "ignored" in str(api.set_stock([(next(api.products()), 8)])[0])
 
 
