@@ -1,4 +1,4 @@
-"""A stateful fake of the WooCommerce REST API. Its replies are based on recordings of WooCommerce 10.9.1."""
+"""A stateful fake of the WooCommerce REST API. It is based on recordings of WooCommerce 10.9.1 with HPOS."""
 
 import hmac
 import json
@@ -20,6 +20,7 @@ RECORDINGS = {
 }
 COMPLETED_EMAIL = "email_customer_completed_order/enabled"
 NOTE_EMAIL = "email_customer_note/enabled"
+HPOS = "advanced/woocommerce_custom_orders_table_enabled"
 MANAGE_STOCK = "products/woocommerce_manage_stock"
 
 _OFFSET = timedelta(hours=1)  # of the shop's time zone
@@ -41,7 +42,7 @@ class FakeWooCommerce(FakeShop):
     def __init__(self, *, live: bool = False) -> None:
         super().__init__(live=live)
         self.key, self.secret, self.can_write = "ck_fake", "cs_fake", True
-        self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes"}
+        self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes"}
         self.statuses = {"pending", "processing", "on-hold", "completed", "failed", "checkout-draft", *_ENDED}
         self.hooks = [{"id": 1, "topic": "order.updated", "status": "active"}]
         self.lists_all_variations = True

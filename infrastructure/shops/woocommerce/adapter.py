@@ -17,7 +17,7 @@ from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, Produc
 from orderwright.infrastructure.shops.woocommerce.changes import changed_orders, orders_with_status
 from orderwright.infrastructure.shops.woocommerce.checks import check_shop
 from orderwright.infrastructure.shops.woocommerce.client import Client, Refused, Resource, error_code
-from orderwright.infrastructure.shops.woocommerce.shipments import from_note, meta_data, note_text
+from orderwright.infrastructure.shops.woocommerce.shipments import meta_data, note_text
 from orderwright.infrastructure.shops.woocommerce.snapshots import FIELDS, META_KEYS, REPORTED, SUMMARY_FIELDS, snapshot
 
 
@@ -62,9 +62,7 @@ class WooCommerceApi:
             marked = self._client.post(path, {"meta_data": [{"key": REPORTED, "value": "1"}]}, _fields="id,meta_data")
             if not meta_data(JsonObject(marked)).has(REPORTED):
                 raise Poison(f"the shop did not store the order's meta key {REPORTED}; a plugin may be removing it")
-        note = self._client.post(f"{path}/notes", {"note": note_text(source, parcel), "customer_note": notify})
-        if not from_note(JsonObject(note)):
-            raise Incident("the shop added the order note, but a plugin removed the HTML that identifies the parcel")
+        self._client.post(f"{path}/notes", {"note": note_text(source, parcel), "customer_note": notify})
 
     def complete(self, order: OrderSnapshot) -> None:
         """Complete an open order, and undo that if its status changed just before.

@@ -16,6 +16,7 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         ("connection", _connection, "the REST API accepts the key"),
         ("write permission", _write_permission, "the key may change orders"),
         ("order statuses", _statuses, "the shop has every status in ship_statuses"),
+        ("order storage", _storage, "the shop uses high-performance order storage"),
         ("emails", _emails, "the shop's emails match the setting emails"),
     ]
     if settings.publish_stock:
@@ -31,7 +32,7 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         if not problem:
             yield Finding(check=name, state="ok", why=success)
             continue
-        is_minor = name in {"emails", "webhooks"}
+        is_minor = name in {"order storage", "emails", "webhooks"}
         yield Finding(check=name, state="warn" if is_minor else "fail", why=problem[0], fix=problem[1])
         if name == "connection":
             return
@@ -54,6 +55,15 @@ def _statuses(client: Client, settings: ShopSettings) -> Problem:
         except Refused:
             return f"the shop has no order status {status!r}", "correct ship_statuses; omit the prefix wc-"
     return None
+
+
+def _storage(client: Client, _settings: ShopSettings) -> Problem:
+    if _is_on(client, "advanced/woocommerce_custom_orders_table_enabled"):
+        return None
+    return (
+        "the shop stores orders as WordPress posts, so polling misses an address that a plugin or the API changes",
+        "turn on High-performance order storage under WooCommerce > Settings > Advanced > Features, or add webhooks",
+    )
 
 
 def _emails(client: Client, settings: ShopSettings) -> Problem:

@@ -28,7 +28,7 @@ def from_note(note: JsonObject) -> Shipment | None:
     if not (match := _REPORT.search(note.text("note"))):
         return None
     return Shipment(
-        id=f"note-{note.text('id')}",
+        id=f"note:{note.text('id')}",
         parcel=int(match[1]),
         units={line: int(quantity) for line, quantity in re.findall(r"(\d+)x(\d+)", match[2])},
         carrier=unquote(match[3]),
@@ -44,7 +44,7 @@ def from_fulfillment(fulfillment: JsonObject) -> Shipment | None:
     for item in meta.children("_items"):
         units[item.text("item_id")] += item.quantity("qty")
     return Shipment(
-        id=f"fulfillment-{fulfillment.text('id')}",
+        id=f"fulfillment:{fulfillment.text('id')}",
         tracking=meta.text("_tracking_number"),
         carrier=meta.text("_provider_name", "_shipment_provider"),
         units=dict(units),
@@ -54,7 +54,7 @@ def from_fulfillment(fulfillment: JsonObject) -> Shipment | None:
 def from_tracking_item(item: JsonObject) -> Shipment:
     """Read an entry of the Shipment Tracking extension, which does not record units."""
     return Shipment(
-        id=f"tracking-{item.text('tracking_id', 'tracking_number')}",
+        id=f"tracking:{item.text('tracking_id', 'tracking_number')}",
         tracking=item.text("tracking_number"),
         carrier=item.text("tracking_provider", "custom_tracking_provider"),
     )

@@ -47,7 +47,7 @@ _STATUSES: dict[str, tuple[ShopStatus, str]] = {
 def snapshot(
     order: Resource, settings: ShopSettings, kinds: Mapping[ProductKey, Kind], related: Related
 ) -> OrderSnapshot:
-    """Return the snapshot. If part of the order is unreadable, it has the other parts and `exported` raises."""
+    """Return the snapshot. If part of the order is unreadable, it is blocked and `exported` raises."""
     source, name = JsonObject(order), str(order.get("status"))
     exported, on_delivery = _ConnectedOrder(source, kinds), order.get("payment_method") == "cod"
     status, reason = _status(name, settings, on_delivery=on_delivery)
@@ -75,6 +75,8 @@ def snapshot(
         result = replace(result, shipments=[*result.shipments, *_staff_shipments(source, related)])
     except CommandRefused as error:
         exported.problem = error
+        if status in {"open", "completed"}:  # otherwise the missing lines would look like an edit that removed them
+            return replace(result, status="blocked", reason=f"unreadable ({error})", needs_attention=True)
     return result
 
 

@@ -31,7 +31,7 @@ from orderwright.infrastructure.shops.woocommerce.catalog import product_key
 from orderwright.infrastructure.shops.woocommerce.client import decode
 from orderwright.infrastructure.shops.woocommerce.platform import WOOCOMMERCE
 from orderwright.infrastructure.shops.woocommerce.snapshots import snapshot
-from tests.servers.woocommerce import COMPLETED_EMAIL, MANAGE_STOCK, RECORDINGS, FakeWooCommerce
+from tests.servers.woocommerce import COMPLETED_EMAIL, HPOS, MANAGE_STOCK, RECORDINGS, FakeWooCommerce
 
 SETTINGS = ShopSettings(platform="woocommerce", url="https://shop.example")
 
@@ -170,7 +170,7 @@ def test_new_orders_are_read_in_few_requests_and_an_oversized_one_blocks_no_othe
     woo.orders[int(orders[0])]["customer_note"] = "x" * 2**20
     found = api.read(orders[:4])
 
-    assert [len(each.lines) for each in found.values()] == [0, 1, 1, 1]
+    assert [each.status for each in found.values()] == ["blocked", "open", "open", "open"]
     with pytest.raises(CommandRefused, match="1 MiB"):
         found[orders[0]].exported.amounts()
 
@@ -252,9 +252,9 @@ def test_the_check_names_each_problem(woo, connect):
     assert "turn it off" in problems(emails="orderwright")["emails"]
     assert "hunter2" not in problems(secret="hunter2")["connection"]
     woo.can_write, woo.hooks[0]["status"] = False, "disabled"
-    woo.options |= {COMPLETED_EMAIL: "no", MANAGE_STOCK: "no"}
+    woo.options |= {COMPLETED_EMAIL: "no", MANAGE_STOCK: "no", HPOS: "no"}
     assert set(problems(publish_stock=True, ship_statuses=["packed"])) == {
-        *("write permission", "order statuses", "emails", "stock management", "webhooks")
+        *("write permission", "order statuses", "order storage", "emails", "stock management", "webhooks")
     }
 
 
