@@ -97,8 +97,8 @@ class ShopApi(Protocol):
     """One shop's API. An adapter waits as long as the platform's rate limit requires, and is not thread-safe.
 
     Every method may raise `RateLimited`, `Unavailable` (nothing was sent), `OutcomeUnknown` (the shop may have executed
-    the request), `Transient` (such as rejected credentials) or `Poison` (the shop refused this request). No message
-    contains a secret or personal data.
+    the request), `Transient` (such as rejected credentials) or `Poison` (the shop refused this request). A write raises
+    `Incident` if it took effect, but an operator must check the result. No message contains a secret or personal data.
     """
 
     @property

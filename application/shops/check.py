@@ -30,7 +30,7 @@ def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> 
         (
             catalog.unknown,
             "warn",
-            "are unknown to every warehouse, so their orders would wait",
+            "were never in stock at any warehouse, so their orders would wait",
             "receive their stock, define them as bundles, or correct the SKUs",
         ),
         (

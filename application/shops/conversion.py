@@ -32,3 +32,12 @@ def _reason(error: FieldError) -> str:
     for advice in _FILE_ADVICE:
         reason = reason.partition(advice)[0]
     return reason
+
+
+def unreadable_amounts(order: OrderSnapshot) -> str:
+    """Return why the order's lines and amounts cannot be read, or an empty string."""
+    try:
+        order.exported.amounts()
+    except CommandRefused as refusal:
+        return describe_refusal(refusal)
+    return ""

@@ -13,7 +13,7 @@ from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.shops.api import OrderSnapshot
-from orderwright.application.shops.conversion import describe_refusal, to_submission
+from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
 from orderwright.application.shops.draft import Draft
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain.errors import CommandRefused
@@ -44,6 +44,8 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
     if state.editing or (state.cancelling and difference.add):
         return False
     draft.remember(lines=lines)
+    if {line.id for line in draft.before.lines} - {line.id for line in lines} and (cause := unreadable_amounts(order)):
+        difference.doubts.append(cause)
     if order.updated_at < draft.before.modified_at:
         difference.doubts.append("the shop shows an older version of the order, perhaps from a backup")
     if not difference.doubts and (difference.add or difference.remove):

@@ -20,6 +20,7 @@ from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.pass_report import Entry, Outcome, describe_parcel
 from orderwright.domain.errors import (
+    Incident,
     IntakeClosed,
     Misconfigured,
     OrderwrightError,
@@ -88,8 +89,9 @@ class OrderQueue:
     def _fetch(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
         return self.calls.call(partial(self.calls.api.read, ids))
 
-    def _reread(self, row: ShopOrderRow, written: int = 0) -> Outcome:
-        return self.orders.update(row, self._fetch([row.shop_order_id]).get(row.shop_order_id), written=written)
+    def _reread(self, row: ShopOrderRow, written: int = 0, incident: str = "") -> Outcome:
+        order = self._fetch([row.shop_order_id]).get(row.shop_order_id)
+        return self.orders.update(row, order, written=written, incident=incident)
 
     def _write(self, outcome: Outcome, before: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
         """Report the order's parcels one by one, and then complete it."""
@@ -102,44 +104,43 @@ class OrderQueue:
                     return
                 row = replace(row, writing=parcel.number, writing_until=self.now() + WRITE_TIME)
                 self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
-                if refusal := self._report(outcome.order, parcel, lease):
-                    row = replace(row, writing=0, writing_until=None)
-                    raise refusal  # noqa: TRY301 - recorded like the other errors
+                try:
+                    incident = self._send(partial(self._report, outcome.order, parcel), lease)
+                except (Transient, Poison) as error:  # unless the outcome is unknown, the shop has executed nothing
+                    row = row if isinstance(error, OutcomeUnknown) else replace(row, writing=0, writing_until=None)
+                    raise
                 yield Entry(outcome.label, "report", describe_parcel(parcel))
-                outcome = self._reread(row, parcel.number)
+                outcome = self._reread(row, parcel.number, incident)
             outcome = yield from self._complete(outcome, lease)
-        except Exception as error:
+        except _OUTAGES:
+            self.store.save(self.name, [(row, timedelta(0))], lease.guard)
+            raise
+        except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
             outcome = self._failed(row, error, is_alone=True)
-            if isinstance(error, _OUTAGES):
-                if not isinstance(error, StoreUnavailable | LeaseLost):
-                    self.store.save(self.name, [(row, timedelta(0))], lease.guard)
-                raise
         self._save(lease, outcome)
         yield from outcome.entries() if outcome.action == "problem" else ()
 
-    def _report(self, order: OrderSnapshot, parcel: ParcelReport, lease: Lease) -> OrderwrightError | None:
-        """Send the report. Return the error if the shop has certainly not executed it."""
+    def _report(self, order: OrderSnapshot, parcel: ParcelReport) -> None:
         link = parcel.tracking and (parcel.tracking_url or self.tracking_url(parcel.carrier, parcel.tracking))
-        lease.check()
-        try:
-            self.calls.call(
-                partial(self.calls.api.report, order, replace(parcel, tracking_url=link), notify=self.notifies)
-            )
-        except OutcomeUnknown:
-            raise
-        except (Transient, Poison) as error:
-            return error
-        return None
+        self.calls.api.report(order, replace(parcel, tracking_url=link), notify=self.notifies)
 
     def _complete(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
         if not (outcome.order and outcome.complete):
             return outcome
-        lease.check()
-        self.calls.call(partial(self.calls.api.complete, outcome.order))
-        outcome = self._reread(outcome.row)
+        incident = self._send(partial(self.calls.api.complete, outcome.order), lease)
+        outcome = self._reread(outcome.row, incident=incident)
         if outcome.order and outcome.order.status == "completed":
             yield Entry(outcome.label, "complete", "marked as completed")
         return outcome
+
+    def _send(self, write: Callable[[], None], lease: Lease) -> str:
+        """Make a write. If it took effect with a result that an operator must check, return the description."""
+        lease.check()
+        try:
+            self.calls.call(write)
+        except Incident as incident:
+            return str(incident)
+        return ""
 
     def _failed(self, row: ShopOrderRow, error: Exception, *, is_alone: bool) -> Outcome:
         if not isinstance(error, OrderwrightError):

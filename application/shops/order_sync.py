@@ -13,6 +13,7 @@ from orderwright.application.commands.orders import ReleaseOrder
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.shops import details, lines, refunds, shipments
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
+from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft, first_read
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.id_encoding import encode_id
@@ -47,7 +48,8 @@ class SyncResult(NamedTuple):
 class SyncShopOrder(OrderCommand):
     """Apply what changed in the shop since the last read. `order` is None if the shop no longer has the order.
 
-    `written` is a parcel whose report the shop has just confirmed. `results` receives the result of each attempt.
+    `written` is a parcel whose report the shop has just confirmed, and `incident` something unexpected that a write
+    caused. `results` receives the result of each attempt.
     """
 
     operation = "shop-sync"
@@ -63,6 +65,7 @@ class SyncShopOrder(OrderCommand):
     options: ImportOptions
     shop_sends_emails: bool
     written: int = 0
+    incident: str = ""
     results: list[SyncResult] = field(default_factory=list)
 
     def stock_streams(self, view: OrderView) -> set[str]:
@@ -95,12 +98,13 @@ class SyncShopOrder(OrderCommand):
             if original is None or details.address_hash(draft, order, original) != draft.before.address:
                 return _gone(draft)._replace(is_other_order=True)
             draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
+        if not order.lines and order.status not in ENDED and (cause := unreadable_amounts(order)):
+            draft.conflict(f"the order cannot be read from the shop: {cause}", once=True)
+            return SyncResult(draft.view, draft.changes)
         draft.remember(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
         lines.check_cancellations(draft)
         self._follow(draft, order, original, is_first_read=is_first_read)
-        if self.written and all(report.parcel != self.written for report in draft.view.process.shop.reports):
-            shipments.mark_reported(draft, self.written)
-            draft.conflict(f"the shop confirmed the report of parcel {self.written}, but does not show it")
+        self._confirm_write(draft)
         report = shipments.next_report(draft, order)
         has_shipped_all = bool(draft.view.process.shop.reports) and not (report or draft.view.has_unshipped_goods())
         draft.remember(is_finished=draft.before.is_finished or (has_shipped_all and order.status == "completed"))
@@ -110,6 +114,14 @@ class SyncShopOrder(OrderCommand):
             has_shipped_all and order.status == "open" and not (draft.read.is_finished or open_conflicts(draft.view))
         )
         return SyncResult(draft.view, draft.changes, report, complete, _missing(draft, order) & Counter(order.reserved))
+
+    def _confirm_write(self, draft: Draft) -> None:
+        incident = self.incident
+        if self.written and all(report.parcel != self.written for report in draft.view.process.shop.reports):
+            shipments.mark_reported(draft, self.written)
+            incident = incident or f"the shop confirmed the report of parcel {self.written}, but does not show it"
+        if incident:
+            draft.conflict(incident)
 
     def _follow(self, draft: Draft, order: OrderSnapshot, original: Person | None, *, is_first_read: bool) -> None:
         reason = ""

@@ -19,7 +19,7 @@ from orderwright.application.intake.imported_orders import (
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import OrderSnapshot
-from orderwright.application.shops.conversion import describe_refusal, to_submission
+from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
 from orderwright.application.shops.order_sync import ENDED, SyncResult, SyncShopOrder
 from orderwright.application.shops.pass_report import Outcome
 from orderwright.application.submission import OrderSubmission, Refusal
@@ -82,9 +82,11 @@ class ShopOrders:
                 new.append((row, order, result))
         yield from self._import(new)
 
-    def update(self, row: ShopOrderRow, order: OrderSnapshot | None, *, written: int = 0) -> Outcome:
+    def update(
+        self, row: ShopOrderRow, order: OrderSnapshot | None, *, written: int = 0, incident: str = ""
+    ) -> Outcome:
         """Bring an imported order in line with the shop."""
-        command = self._command(decode_id(row.order_id), order, written)
+        command = replace(self._command(decode_id(row.order_id), order), written=written, incident=incident)
         self._handler.execute(command, actor=self._actor, dry_run=self._intake is None)
         result = command.results[-1]
         if order and result.is_other_order:
@@ -98,14 +100,13 @@ class ShopOrders:
     def _actor(self) -> str:
         return f"shop:{self._name}"
 
-    def _command(self, order_id: str, order: OrderSnapshot | None, written: int = 0) -> SyncShopOrder:
+    def _command(self, order_id: str, order: OrderSnapshot | None) -> SyncShopOrder:
         return SyncShopOrder(
             order_id,
             shop=self._name,
             order=order,
             options=self._options,
             shop_sends_emails=self._settings.emails == "shop",
-            written=written,
         )
 
     def _label(self, order: OrderSnapshot) -> str:
@@ -144,7 +145,8 @@ class ShopOrders:
         deducted. It is held until an operator decides.
         """
         is_missed = order.status == "completed" and order.created_at >= cursor.connected_at and not row.problem
-        if not any(line.quantity > line.refunded for line in order.lines) and _has_only_virtual_lines(order):
+        has_goods = any(line.quantity > line.refunded for line in order.lines)
+        if not (has_goods or order.status in ENDED or (not order.lines and unreadable_amounts(order))):
             return self._left(row, order, why="nothing to ship")
         if order.created_at < cursor.start and order.status not in _FINAL:
             is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
@@ -223,14 +225,6 @@ class ShopOrders:
     def _recheck(self, order: OrderSnapshot) -> timedelta:
         """Return when to look for a change that does not modify the order, such as a product's new SKU."""
         return min(max((self._handler.now() - order.updated_at) / 10, _MIN_RECHECK), DAILY / 24)
-
-
-def _has_only_virtual_lines(order: OrderSnapshot) -> bool:
-    """Distinguish an order without physical goods from one whose lines are unreadable."""
-    try:
-        return bool(order.lines) or all(line.digital or not line.quantity for line in order.exported.amounts().lines)
-    except CommandRefused:
-        return False
 
 
 def _describe(order: OrderSnapshot, submission: OrderSubmission) -> str:

@@ -17,7 +17,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     shop, currency, now = draft.view.process.shop, require_placed(draft.view).total.currency, draft.context.now
     new = Money(amount=order.refunded - shop.refunded, currency=order.currency)
     if order.currency != currency or new.amount < 0:
-        if new.amount:
+        if new.amount and order.status != "trashed":  # the trash can hide an order's refunds
             total = format_money(Money(amount=order.refunded, currency=order.currency))
             cause = "in another currency than the order's" if new.amount > 0 else "less than before"
             draft.conflict(f"the shop has refunded {total} in total, which is {cause}", once=True)

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipment
@@ -34,14 +35,15 @@ def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool)
     numbers = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
     for shipment in order.shipments:
         if shipment.id not in matched and shipment.tracking not in numbers:
-            _follow_shipment(draft, shipment)
+            covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
+            _follow_shipment(draft, replace(shipment, units=_rest(draft)) if covers_rest else shipment)
     is_explained = any(conflict.hold for conflict in draft.view.process.shop.conflicts) and order.shipments
     if order.status == "completed" != draft.before.status and draft.unshipped() and not is_explained:
         _follow_completion(draft)
     if is_first_read and order.status == "completed":  # the customer was told before the shop was connected
         for number in _unreported(draft):
             mark_reported(draft, number)
-    draft.remember(shipments=tuple(sorted(shipment.id for shipment in order.shipments)))
+    draft.remember(shipments=tuple(sorted({*draft.before.shipments, *(shipment.id for shipment in order.shipments)})))
     if order.status in ACTIVE:
         _check_reports(draft, order)
 
@@ -91,6 +93,10 @@ def _unreported(draft: Draft) -> dict[int, Fulfillment]:
 def _tracking(parcel: Fulfillment) -> str:
     shown = parcel.as_shipped()
     return (shown.tracking or "") if shown.is_numbered and not parcel.is_pickup() else ""
+
+
+def _rest(draft: Draft) -> Counter[str]:
+    return Counter({line_id: lines.total() for line_id, lines in draft.unshipped().items()})
 
 
 def _mismatch(number: int) -> str:
@@ -150,11 +156,9 @@ def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Ma
 
 def _follow_completion(draft: Draft) -> None:
     """Ship the order's only parcel if staff have it. With several, `completed` may mean only the first."""
-    parcels, view = staff_parcels(draft.view), draft.view
-    unshipped = Counter({line_id: lines.total() for line_id, lines in draft.unshipped().items()})
-    for number, parcel in parcels.items():
-        is_only_parcel = parcel.picking and draft.totals(parcel.units) == unshipped and not has_unreported(draft)
-        if is_only_parcel and not view.order.holds and not draft.run(ShipParcel, parcel=number):
+    for number, parcel in staff_parcels(draft.view).items():
+        is_only_parcel = parcel.picking and draft.totals(parcel.units) == _rest(draft) and not has_unreported(draft)
+        if is_only_parcel and not draft.view.order.holds and not draft.run(ShipParcel, parcel=number):
             return
     if can_still_ship(draft.view):
         draft.conflict("the order was completed in the shop, but Orderwright still has goods to ship")

@@ -7,6 +7,7 @@ have reserved for orders which Orderwright has not taken, less the safety stock.
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import NamedTuple
 
 from orderwright.application.bundles.stock import complete_bundles
@@ -15,13 +16,12 @@ from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import PAGE, read_views
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.shop_store import ShopOrderRow
-from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.shops.api import Product
 from orderwright.domain.bundles import Component, Recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.stock import Stock
-from orderwright.domain.streams import split_fulfillment_id, stock_stream
+from orderwright.domain.streams import split_fulfillment_id, stock_stream, warehouse_and_sku
 
 
 class _Demand(NamedTuple):
@@ -46,15 +46,15 @@ class SaleableStock:
     """`warehouses` are those with tracked stock. `untracked` holds the encoded SKUs that the others supply."""
 
     store: TransactionalStore
-    models: ReadModels
     unshipped_orders: Callable[[], Sequence[str]]
     warehouses: Sequence[str]
     untracked: Collection[str]
 
     def classify(self, products: Iterable[Product]) -> Catalog:
-        products, known = list(products), self._known_skus()
+        products = list(products)
         uses = Counter(product.sku for product in products)
-        recipes = self.store.bundles.recipes({encode_id(sku) for sku in uses if sku})
+        recipes = self.store.bundles.recipes(on_sale := {encode_id(sku) for sku in uses if sku})
+        known = self._known(on_sale.union(part.sku for recipe in recipes.values() for part in recipe))
         publishable, without_sku, shared, unknown, not_counted = [], [], [], [], []
         for product in products:
             sku = encode_id(product.sku) if product.sku else ""
@@ -97,12 +97,13 @@ class SaleableStock:
                 )
                 yield product, min(in_one_warehouse, complete_bundles(recipe, free))
 
-    def _known_skus(self) -> set[str]:
-        known, after = set[str](), None
-        while rows := self.models.stock(after=after, limit=10_000):
-            known |= {row.sku for row in rows if row.known and row.warehouse in self.warehouses}
-            after = rows[-1].warehouse, rows[-1].sku
-        return known
+    def _known(self, skus: Collection[str]) -> set[str]:
+        """Return those of the SKUs that a warehouse has ever had."""
+        streams = (stock_stream(name, sku) for sku in skus for name in self.warehouses)
+        moved = (
+            self.store.stock.moved_by(page, self.store.now() + timedelta(days=1)) for page in batches(streams, 5000)
+        )
+        return {warehouse_and_sku(stream)[1] for page in moved for stream in page}
 
     def _demand(self) -> Mapping[str, Mapping[str, _Demand]]:
         """Return, by SKU and order, the units that are backordered or wait for their allocation."""

@@ -1,15 +1,20 @@
 """Build the components that synchronize connected shops."""
 
+import logging
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 
+import structlog
+
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
+from orderwright.application.ports.shop_store import ShopStore
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import ShopApi
 from orderwright.application.shops.calls import ShopCalls
@@ -66,8 +71,18 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
 def process(runtime: Runtime, heartbeat: HeartbeatPort) -> ShopSync:
     """Build the process that synchronizes all shops."""
     connectors = {name: connector(runtime, name) for name in runtime.settings.shops}
-    leases = runtime.coordination.leases("shop-sync")
-    return ShopSync(connectors, leases, runtime.storage.store().head, heartbeat, runtime.settings.grace_s)
+    return ShopSync(connectors, leases(runtime), runtime.storage.store().head, heartbeat, runtime.settings.grace_s)
+
+
+def progress(runtime: Runtime) -> ShopStore:
+    """Return the store of the shops' cursors and queues."""
+    return runtime.storage.store().shops
+
+
+def leases(runtime: Runtime) -> LeaseManager:
+    """Create a lease manager that logs only warnings, because each pass takes the lease anew."""
+    log = structlog.wrap_logger(None, wrapper_class=structlog.make_filtering_bound_logger(logging.WARNING))
+    return runtime.coordination.leases("shop-sync", log=log)
 
 
 def check(runtime: Runtime, name: str) -> Iterator[Finding]:
@@ -113,7 +128,6 @@ def _saleable(runtime: Runtime) -> SaleableStock:
     warehouses, store = runtime.settings.warehouses, runtime.storage.store()
     return SaleableStock(
         store=store,
-        models=runtime.storage.read_models().on_primary(),
         unshipped_orders=store.shops.unshipped_orders,
         warehouses=[warehouse.id for warehouse in warehouses if warehouse.track_stock],
         untracked={encode_id(sku) for warehouse in warehouses for sku in warehouse.skus or ()},

@@ -79,14 +79,14 @@ def sync(
 
     start = parse_time_option(cli, since, "--since") if since else None
     with cli.runtime() as runtime:
-        store = runtime.storage.store().shops
+        store = shops.progress(runtime)
         is_new_start = start is not None and not ((cursor := store.cursor(shop)) and cursor.start <= start)
         if dry_run or (is_new_start and not yes and sys.stdin.isatty()):
             code = _show(cli, shops.connector(runtime, shop, dry_run=True).preview(start), "dry run: ")
             if dry_run:
                 return code
             typer.confirm("The imported orders will ship. Continue?", abort=True, err=True)
-        connector, leases = shops.connector(runtime, shop), runtime.coordination.leases("cli")
+        connector, leases = shops.connector(runtime, shop), shops.leases(runtime)
         with leases.hold(lease_name(subscription_name(shop)), wait_s=LEASE_WAIT_S, outside=True) as lease:
             store.wake_problems(shop)
             return _show(cli, connector.sync(lease, since=start), "")
@@ -97,13 +97,14 @@ def disconnect(cli: Cli, shop: Shop) -> None:
     """Forget the start date and progress of a shop that is no longer in the settings. Its imported orders stay."""
     from orderwright.application.feed.subscriptions import lease_name
     from orderwright.application.shops.connector import subscription_name
+    from orderwright.entrypoints.bootstrap import shops
 
     if shop in cli.settings.shops:
         raise Usage(f"remove {shop} from the `shops` setting and restart `orderwright shop-sync` first")
     with cli.runtime() as runtime:
         name = subscription_name(shop)
-        with runtime.coordination.leases("cli").hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
-            if not runtime.storage.store().shops.forget(shop):
+        with shops.leases(runtime).hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
+            if not shops.progress(runtime).forget(shop):
                 raise Usage(f"no shop named {shop} is connected")
             runtime.open_feed().delete_subscription(name, lease.guard)
     cli.echo(f"disconnected the shop {shop}")

@@ -90,11 +90,12 @@ class Connection:
         """Whether nothing is waiting to be read. A readable idle connection is closed or out of sync."""
         return not self._readable.poll(0)
 
-    def exchange(self, request: bytes, deadline: float) -> tuple[HttpResponse, bool]:
+    def exchange(self, request: bytes, deadline: float, *, until_close: bool = False) -> tuple[HttpResponse, bool]:
         """Send a request. Return the response and whether the connection can be reused.
 
         Raises `TimeoutError` if the response is incomplete at `deadline` (monotonic time). Data that has already
         arrived is still read after the deadline, because its size is limited and reading it does not block.
+        With `until_close`, a body without a length ends with the connection, so the caller must detect truncation.
         """
         try:
             self._send(request, deadline)
@@ -103,7 +104,7 @@ class Connection:
             raise NoResponse(str(error)) from error
         if not data:
             raise NoResponse("the connection closed without a response")
-        reader = _ResponseReader()
+        reader = _ResponseReader(until_close=until_close)
         try:
             reader.feed(data)
             while not reader.complete:
@@ -246,7 +247,8 @@ def _is_ip_address(host: str) -> bool:
 class _ResponseReader:
     """Assemble one response from parser callbacks, enforcing the size limits."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, until_close: bool = False) -> None:
+        self._until_close = until_close
         self.complete = False
         self.keep_alive = False
         self._status = 0
@@ -258,6 +260,9 @@ class _ResponseReader:
 
     def feed(self, data: bytes) -> None:
         """Parse the next chunk. An empty chunk means that the connection has closed."""
+        if not data and self._until_close and self._lacks_length:
+            self._status, self.complete = self._parser.get_status_code(), True
+            return
         if not data:
             raise InvalidResponse(
                 _MISSING_LENGTH if self._lacks_length else "the connection closed before the response was complete"

@@ -43,7 +43,7 @@ class ConnectionPool:
     """Thread-safe pool of at most `threads` connections. `deadline_s` limits the total duration of each call.
 
     `headers` are sent with every request and never logged, because they may contain secrets. `content_type` applies to
-    request bodies.
+    request bodies. For `until_close`, see `Connection.exchange`.
     """
 
     def __init__(  # noqa: PLR0913 - the service-specific options have defaults
@@ -56,7 +56,9 @@ class ConnectionPool:
         watchdog: Watchdog = watchdog,
         headers: Mapping[str, str] | None = None,
         content_type: str = "application/json",
+        until_close: bool = False,
     ) -> None:
+        self._until_close = until_close
         self._endpoint, self._prefix = _endpoint(base_url, tls)
         self._name = self._endpoint.authority
         self._deadline_s = deadline_s
@@ -136,7 +138,7 @@ class ConnectionPool:
 
     def _send(self, connection: Connection, request: bytes, deadline: float) -> HttpResponse:
         try:
-            response, reusable = connection.exchange(request, deadline)
+            response, reusable = connection.exchange(request, deadline, until_close=self._until_close)
         except (OSError, InvalidResponse) as error:
             connection.close()
             reason = f"no complete response within {self._deadline_s} s" if monotonic() >= deadline else str(error)

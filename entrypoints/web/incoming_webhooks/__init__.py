@@ -38,7 +38,7 @@ def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor
 
     def store(event: WebhookEvent) -> None:
         if event.kind == shops.WEBHOOK_KIND:
-            runtime.storage.store().shops.wake(event.service, event.about)
+            shops.progress(runtime).wake(event.service, event.about)
         else:
             inbox.add(event)
             processor.wake()

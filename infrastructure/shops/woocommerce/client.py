@@ -148,7 +148,10 @@ class Client:
         return {}
 
     def _new_pool(self) -> ConnectionPool:
-        return ConnectionPool(self._base, threads=1, deadline_s=self._settings.timeout_s, headers=self._headers)
+        """PHP's own web server sends no length. A truncated reply is noticed, because it is not valid JSON."""
+        return ConnectionPool(
+            self._base, threads=1, deadline_s=self._settings.timeout_s, headers=self._headers, until_close=True
+        )
 
     def _close(self) -> None:
         self._pool.close()
