@@ -23,6 +23,7 @@ EXECUTABLE = {"sh", "console", "python", "sql", ""}
 TESTED = {
     "README.md": (6, "docs/test_readme.py", "docs/test_custom_steps.py"),
     "docs/how-to/business-rules.md": (2, "docs/test_application_testing.py", "docs/test_custom_steps.py"),
+    "docs/how-to/connect-a-shop.md": (1, "shops/test_processes.py"),
     "docs/how-to/custom-steps.md": (3, "docs/test_custom_steps.py"),
     "docs/how-to/custom-integrations.md": (3, "docs/test_custom_integrations.py"),
     "docs/how-to/dashboard.md": (6, "docs/test_development_server.py", "docs/test_back_office.py"),

@@ -40,7 +40,7 @@ class ConnectedShop:
         self.pipeline = Pipeline(self.runtime)
         self.pipeline.advance_time(self._offset)
         self.connector = shops.connector(self.runtime, "main", sleep=self.fake.advance)
-        self._leases = self.runtime.coordination.leases("test")
+        self._leases = shops.leases(self.runtime)
 
     def back_up(self):
         """Return the name of a copy of the database."""
@@ -134,7 +134,8 @@ class ConnectedShop:
         return [i for i in items if not order or (mine and i.order_id == mine) or i.key == f"shop-main-{order}"]
 
     def problems(self, order=None):
-        return [item.problem for item in self.items(order)]
+        """Omit the warehouse's check of a parcel that changed after it was on the pick list."""
+        return [item.problem for item in self.items(order) if item.kind != "parcel_check"]
 
     def emails(self):
         """Return the templates of the emails that Orderwright has sent."""
