@@ -114,6 +114,11 @@ services:
     <<: *role
     command: [webhook-sender]
 
+  # Idle unless SETTINGS_FILE has a shop.
+  shop-sync:
+    <<: *role
+    command: [shop-sync]
+
   # Fake external services. Unused when GATEWAY_URL points to your own.
   simulator:
     <<: *orderwright

@@ -168,11 +168,12 @@ def free_port(preferred: int = 0) -> int:
         return int(probe.getsockname()[1])
 
 
-def children(workers: int, *, alerts: bool = False, webhooks: bool = False) -> list[Child]:
+def children(workers: int, *, alerts: bool = False, webhooks: bool = False, shops: bool = False) -> list[Child]:
     """Return the pipeline's processes, without the simulator. Those that produce work are stopped first."""
     return [
         Child(name="relay", arguments=["relay"]),
         Child(name="intake", arguments=["intake"]),
+        *([Child(name="shop-sync", arguments=["shop-sync"])] if shops else []),
         *(Child(name=f"worker-{number}", arguments=["worker"]) for number in range(1, workers + 1)),
         Child(name="projector", arguments=["projector"], stage=1),
         Child(name="dlq-consumer", arguments=["dlq-consumer"], stage=1),

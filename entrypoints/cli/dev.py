@@ -47,7 +47,8 @@ def dev(
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
 
     Starts the workers, relay, projector, intake, dead-letter consumer and webhook sender, and restarts any that exit.
-    Also starts the service simulator unless gateway_url is set, and `orderwright alerts` if alert_mail is set.
+    Also starts the service simulator unless gateway_url is set, `orderwright shop-sync` if a shop is configured, and
+    `orderwright alerts` if alert_mail is set.
     Unlike in production, outgoing webhooks can be sent to localhost by default.
     With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL.
     """
@@ -73,7 +74,9 @@ def dev(
                 cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", _with_dev_defaults(cli, behaviour)]
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
-            for child in children(workers, alerts=bool(cli.settings.alert_mail), webhooks=True):
+            for child in children(
+                workers, alerts=bool(cli.settings.alert_mail), webhooks=True, shops=bool(cli.settings.shops)
+            ):
                 if not stopper.is_set():
                     supervisor.start(child)
             if has_web_extra() and not stopper.is_set():

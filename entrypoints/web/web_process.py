@@ -117,8 +117,12 @@ def _metrics(runtime: Runtime) -> Mount:
 
 
 def _webhooks(runtime: Runtime) -> Mount:
+    from orderwright.application.api.submission import MAX_REQUEST_BYTES
+
     application, processor = create_webhooks(runtime)
-    return Mount("/webhooks", application, processor)
+    # A shop's webhook contains the whole order, and WooCommerce disables a webhook that is refused repeatedly.
+    limit = MAX_REQUEST_BYTES + 1 if runtime.settings.shops else MAX_BODY_BYTES
+    return Mount("/webhooks", application, processor, max_body_bytes=limit)
 
 
 def _dashboard(runtime: Runtime, startup_key: str = "") -> Mount:

@@ -11,6 +11,7 @@ from typing import Any
 import typer.main
 import yaml
 
+from orderwright.application.settings.shop_settings import SHOP_SECRETS
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 from orderwright.entrypoints.cli.registry import app
@@ -122,6 +123,5 @@ def is_setting(variable: str) -> bool:
     if variable == "ORDERWRIGHT_CONFIG":
         return True
     name = variable.removeprefix("ORDERWRIGHT_").lower()
-    return (
-        variable.startswith("ORDERWRIGHT_") and {name, name.removesuffix("_file")} & set(Settings.model_fields) != set()
-    )
+    known = {*Settings.model_fields, *(f"shop_main_{secret}" for secret in SHOP_SECRETS)}
+    return variable.startswith("ORDERWRIGHT_") and {name, name.removesuffix("_file")} & known != set()

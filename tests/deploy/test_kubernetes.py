@@ -26,7 +26,7 @@ from tests.deploy.manifests import (
 DOCUMENTS = base()
 WITH_PODS = [document for document in DOCUMENTS if document["kind"] in PODS]
 PORTS = {"api": 8081, "dashboard": 8080, "webhooks": 8082}
-ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "metrics", "alerts", *PORTS}
+ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "shop-sync", "metrics", "alerts", *PORTS}
 
 
 def name_of(document: dict[str, Any]) -> str:
@@ -162,7 +162,7 @@ def test_each_role_and_the_setup_jobs_use_separate_secrets() -> None:
     found = {name_of(document): secret_of(document) for document in WITH_PODS}
     roles = {f"Deployment-orderwright-{role}": f"orderwright-{role}" for role in ROLES}
     roles["Deployment-orderwright-webhook-sender"] = "orderwright-keeper"  # an upgrade needs no new secret
-    roles["StatefulSet-orderwright-cli"] = "orderwright-worker"
+    roles["StatefulSet-orderwright-cli"] = roles["Deployment-orderwright-shop-sync"] = "orderwright-worker"
     assert found == roles | dict.fromkeys(("Job-orderwright-migrate", "Job-orderwright-broker"), "orderwright-setup")
 
 

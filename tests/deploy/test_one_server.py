@@ -24,7 +24,7 @@ ORDERWRIGHT = "sudo -u orderwright orderwright"
 
 def test_every_unit_runs_an_existing_command() -> None:
     roles = re.findall(r"orderwright@([\w-]+)\.service", (UNITS / "orderwright.target").read_text())
-    assert sorted(roles) == ["intake", "keeper", "projector", "relay", "webhook-sender", "worker"]
+    assert sorted(roles) == ["intake", "keeper", "projector", "relay", "shop-sync", "webhook-sender", "worker"]
     lines = [
         line.replace("%i", role)
         for unit in UNITS.glob("*.service")

@@ -63,8 +63,11 @@ def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
 def test_children_end_when_their_supervisor_is_killed(standalone: Program) -> None:
+    shop = f'platform = "woocommerce"\nurl = "http://127.0.0.1:{reserve_port()}"\nkey = "k"\nsecret = "s"\n'
+    (standalone.folder / "orderwright.toml").write_text(f"[shops.main]\n{shop}")
     with standalone.running("dev", "--workers", "1", "--headless", "--data-dir", "data") as dev:
-        await_that(lambda: len(roles(dev.process.pid)) == 8, within_s=60)
+        await_that(lambda: len(roles(dev.process.pid)) == 9, within_s=60)
+        dev.await_output("the shop waits for its start date")
         role_pids = {pid for pid, line in children(dev.process.pid).items() if " -m orderwright " in line}
         dev.process.kill()
         dev.process.wait()

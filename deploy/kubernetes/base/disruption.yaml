@@ -61,3 +61,12 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/component: webhook-sender}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: orderwright-shop-sync
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/component: shop-sync}

@@ -23,6 +23,7 @@ resources:
   - intake.yaml
   - keeper.yaml
   - webhook-sender.yaml
+  - shop-sync.yaml
   - metrics.yaml
   - disruption.yaml
   - network.yaml

@@ -17,4 +17,4 @@ spec:
         - {protocol: TCP, port: 6432} # pgbouncer
         - {protocol: TCP, port: 5671} # RabbitMQ over TLS
         - {protocol: TCP, port: 2379} # etcd
-        - {protocol: TCP, port: 443} # gateways and outgoing webhooks
+        - {protocol: TCP, port: 443} # gateways, shops and outgoing webhooks

@@ -42,6 +42,7 @@ GROUPS = {
     "jobs": {"list", "rebuild", "audit"},
     "health": {"live", "ready"},
     "leases": {"list"},
+    "shops": {"check", "sync", "disconnect"},
     "subscriptions": {"list", "delete"},
     "settings": {"get", "set", "unset", "rollback", "restore", "history", "diff", "watch"},
     "broker": {"check", "definitions", "setup"},
@@ -56,7 +57,7 @@ GROUPS = {
     "dlq": {"list", "groups", "show", "export", "retry", "discard", "restore", "edit", "resolve"},
 }
 TOP_LEVEL_COMMANDS = {
-    *("reconcile", "recover"),
+    *("reconcile", "recover", "shop-sync"),
     *("demo", "dev", "submit", "replay", "report", "doctor", "events"),
     *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
 }
