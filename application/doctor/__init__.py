@@ -41,6 +41,7 @@ class Checks:
     guarantees: Check
     webhooks: Check
     outgoing_webhooks: Check
+    shops: Check
     orders: Check
     custom_steps: Check
     attention: Check
@@ -87,6 +88,7 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
     yield from _run_check("promises", checks.guarantees)
     yield from _run_check("hints", checks.webhooks)
     yield from _run_check("outgoing webhooks", checks.outgoing_webhooks)
+    yield from _run_check("shops", checks.shops)
     yield from _run_check("orders", checks.orders)
     yield from _run_check("custom steps", checks.custom_steps)
     yield from _run_check("attention", checks.attention)

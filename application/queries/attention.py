@@ -95,14 +95,15 @@ class AttentionQuery:
         for breaker in self._tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
-            service = describe_service(name) if name.startswith("step:") else f"the {name} service"
+            service = describe_service(name) if name.startswith(("step:", "shop:")) else f"the {name} service"
+            command = f"orderwright shops check {name.removeprefix('shop:')}" if name.startswith("shop:") else ""
             action = f"Check {service}; the breaker closes automatically when it recovers."
             yield AttentionItem(
                 kind=Kind.BREAKER,
                 key=name,
                 problem=f"The {name} breaker is {_describe(breaker, operator)}",
                 action="Return the breaker to automatic control." if breaker.forced else action,
-                command=f"orderwright breakers auto {name} --reason ..." if breaker.forced else "",
+                command=f"orderwright breakers auto {name} --reason ..." if breaker.forced else command,
                 since=breaker.since,
             )
 
@@ -113,7 +114,8 @@ def _describe(breaker: BreakerView, operator: str) -> str:
     since = f" since {format_time(breaker.since)}" if breaker.since else ""
     until = f" until {format_time(breaker.forced_until)}" if breaker.forced_until else ""
     by = f" by {operator}" if operator else ""
-    return f"{state}{since}{until}{by}: {breaker.why}; {breaker.waiting} jobs waiting"
+    waiting = "" if breaker.dependency.startswith("shop:") else f"; {breaker.waiting} jobs waiting"  # a shop has none
+    return f"{state}{since}{until}{by}: {breaker.why}{waiting}"
 
 
 def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:

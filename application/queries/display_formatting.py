@@ -22,7 +22,8 @@ _UNITS = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 def describe_service(dependency: str) -> str:
     """Return a noun phrase for the service behind a circuit breaker."""
     kind, _, name = dependency.partition(":")
-    return f"the custom step {name}" if kind == "step" else SERVICES.get(dependency, dependency)
+    named = {"step": f"the custom step {name}", "shop": f"the shop {name}"}
+    return named.get(kind) or SERVICES.get(dependency, dependency)
 
 
 def format_duration(seconds: float | None) -> str:

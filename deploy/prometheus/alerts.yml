@@ -129,3 +129,14 @@ groups:
         annotations:
           summary: "Webhook endpoint {{ $labels.endpoint_id }} is disabled"
           runbook: docs/operations/runbook.md#orderwrightwebhookendpointdisabled
+      - alert: OrderwrightShopNotSynchronized
+        expr: |
+          (max by (shop) (orderwright_shop_lag_seconds) > 600 or max by (shop) (orderwright_shop_failing) == 1)
+          unless on (shop) label_replace(
+            orderwright_breaker_state{state=~"open|half_open"} == 1, "shop", "$1", "service", "shop:(.+)"
+          )
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The synchronization with the shop {{ $labels.shop }} is failing or over ten minutes behind"
+          runbook: docs/operations/runbook.md#orderwrightshopnotsynchronized

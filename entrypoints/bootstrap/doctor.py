@@ -81,6 +81,7 @@ def health_checks(
         guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
         webhooks=lambda: incoming_webhooks.examine(runtime.webhooks.inbox()),
         outgoing_webhooks=lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
+        shops=lambda: [shop.finding for shop in runtime.queries.shops()],
         orders=lambda: stuck_orders.examine(
             storage.store(),
             storage.diagnosis(),

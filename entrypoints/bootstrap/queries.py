@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.queries.promises import PromiseQuery
     from orderwright.application.queries.reconciliation import ReconciliationQuery
+    from orderwright.application.queries.shop_status import ShopStatus
     from orderwright.application.queries.stock import StockQuery
     from orderwright.application.returns.queries import ReturnsQuery
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
@@ -173,6 +174,16 @@ class Queries:
             projections=self.projection_status,
             stall=self._stall,
         )
+
+    def shops(self) -> "list[ShopStatus]":
+        """Return the status of each shop that is configured or connected."""
+        from orderwright.application.queries.shop_status import statuses
+
+        health = self._storage.store().shops.health()
+        if not (health or self._settings.shops):
+            return []
+        breakers = self._breakers.control().view(f"shop:{shop.name}" for shop in health)
+        return statuses(self._settings.shops, health, breakers, self.now())
 
     @property
     @once

@@ -69,6 +69,7 @@ def metrics_application(runtime: Runtime) -> "WSGIApplication":
             projections=projections.status(None),
             incoming_webhook_lag_s=store.webhooks.lag_s(),
             webhook_endpoints=store.outgoing_webhooks.statuses(),
+            shops=store.shops.health(),
         )
 
     registry = CollectorRegistry()

@@ -17,6 +17,7 @@ from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.intake.outbox_interface import Outbox
 from orderwright.application.ports.outgoing_webhooks import EndpointStatus
+from orderwright.application.ports.shop_store import ShopHealth
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.process.jobs import Step, StepQueueStats
@@ -40,6 +41,7 @@ class PipelineState:
     projections: Sequence[ProjectionStatus]
     incoming_webhook_lag_s: float
     webhook_endpoints: Sequence[EndpointStatus]
+    shops: Sequence[ShopHealth]
 
 
 class PipelineCollector(Collector):
@@ -66,6 +68,7 @@ class PipelineCollector(Collector):
             log.warning("cannot read the pipeline metrics", reason=str(error))
         else:
             metrics = [*_orders(state), *_jobs(state), *_breakers(state), *_projections(state), *_webhooks(state)]
+            metrics += _shops(state.shops)
             metrics += _outbox(self._outbox) if self._outbox else []
         return [_gauge("database_up", "Whether the metrics queries succeeded.", "", [(bool(metrics),)]), *metrics]
 
@@ -123,6 +126,17 @@ def _webhooks(state: PipelineState) -> Iterator[Metric]:
     yield _gauge("outgoing_webhook_lag_seconds", "Age of the oldest undelivered event.", "endpoint_id", lags)
     yield _gauge("outgoing_webhook_enabled", "Whether the endpoint is enabled.", "endpoint_id", enabled)
     yield _gauge("outgoing_webhook_deliveries", "Undelivered webhooks.", "endpoint_id state", counts)
+
+
+def _shops(shops: Sequence[ShopHealth]) -> Iterator[Metric]:
+    lags = [(shop.name, shop.lag_s) for shop in shops]
+    backlogs = [(shop.name, shop.backlog) for shop in shops]
+    problems = [(shop.name, shop.problems) for shop in shops]
+    failing = [(shop.name, bool(shop.error or shop.stock_error)) for shop in shops]
+    yield _gauge("shop_lag_seconds", "Age of the last complete poll or of the oldest overdue read.", "shop", lags)
+    yield _gauge("shop_backlog_orders", "Orders that are due to be read from the shop.", "shop", backlogs)
+    yield _gauge("shop_problem_orders", "Orders that cannot be synchronized.", "shop", problems)
+    yield _gauge("shop_failing", "Whether the last pass or stock publication failed.", "shop", failing)
 
 
 def _outbox(outbox: Outbox) -> list[Metric]:

@@ -14,6 +14,7 @@ FAILING = {'calls_total{service="carrier",outcome="unknown"}': "0+10"}
 OPEN = {'breaker_state{service="carrier",state="open"}': 1, 'breaker_state{service="carrier",state="closed"}': 0}
 LAGGING = {'projection_lag_seconds{projection="attention"}': 90}
 UNDELIVERED = {'outgoing_webhook_lag_seconds{endpoint_id="1"}': 900}
+SHOP_DOWN = {'shop_lag_seconds{shop="main"}': 900, 'shop_failing{shop="main"}': 1}
 # The series that differ from a healthy pipeline, and the only alert that fires. "_" is a missing sample.
 SCENARIOS = [
     ({}, None),
@@ -37,6 +38,10 @@ SCENARIOS = [
     ({"incoming_webhook_lag_seconds": 900}, "IncomingWebhooksDelayed"),
     (UNDELIVERED, "OutgoingWebhooksDelayed"),
     ({**UNDELIVERED, 'outgoing_webhook_enabled{endpoint_id="1"}': 0}, "WebhookEndpointDisabled"),
+    ({'shop_lag_seconds{shop="main"}': 30, 'shop_failing{shop="main"}': 0}, None),
+    *(({series: value}, "ShopNotSynchronized") for series, value in SHOP_DOWN.items()),
+    (SHOP_DOWN, "ShopNotSynchronized"),
+    ({**SHOP_DOWN, 'breaker_state{service="shop:main",state="open"}': 1}, "BreakerOpen"),
 ]
 
 

@@ -23,7 +23,7 @@ FIRING = 'ALERTS{alertstate="firing"}'
 SELECTOR = re.compile(r"\b(?:orderwright|process)_\w+(?:\{[^}]*\})?")
 
 
-def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulator, empty_database, tmp_path):
+def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulator, database, empty_database, tmp_path):
     require_prometheus()
     with psycopg.connect(empty_database) as connection:
         outbox.create_table(connection)
@@ -39,6 +39,8 @@ def test_a_carrier_outage_fires_and_resolves_the_breaker_alert(program, simulato
     }
     program.call("stock", "receive", "MAIN", "TEA", "100", "--delivery", "D-1")
     assert program.call("webhooks", "add", f"http://127.0.0.1:{unused_port}/", "--event", "order.*").code == 0
+    with psycopg.connect(database) as connection:  # a connected shop whose lag stays below the alert's threshold
+        connection.execute("INSERT INTO shops VALUES ('main', now(), now(), now(), now())")
     rules = {"groups": [{"name": "without delays", "rules": [{**rule, "for": "0s"} for rule in RULES]}]}
     with ExitStack() as stack:
         prometheus = stack.enter_context(running_prometheus(tmp_path, [web_port, *ports], rules))

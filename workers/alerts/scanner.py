@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from orderwright.application.diagnostics.logs import printable
 from orderwright.application.doctor import Checks, Finding, examine
-from orderwright.application.queries import attention_health_findings
+from orderwright.application.queries import attention_health_findings, shop_status
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.alerts.throttling import Alert
 
@@ -28,8 +28,8 @@ ALERTING_WARNINGS = frozenset(
     }
 )
 """Other warnings are configuration advice and raise no alert."""
-ALERTING_PREFIXES = ("breaker ", "projection ")
-"""Prefixes of the checks that exist once per service or read model."""
+ALERTING_PREFIXES = ("breaker ", "projection ", shop_status.CHECK_PREFIX)
+"""Prefixes of the checks that exist once per service, read model or shop."""
 PREREQUISITE_CHECKS = frozenset({"database", "migrations"})
 """If one of these fails, the remaining checks are skipped."""
 

@@ -21,6 +21,7 @@ class DashboardServices:
     def __init__(self, runtime: "Runtime") -> None:
         self.runtime = runtime
         self.attention_counts = TtlCache(SHORT_TTL_S, self._count_attention_items)
+        self.shops = TtlCache(SHORT_TTL_S, runtime.queries.shops)
 
     @property
     def users(self) -> "WebUsers":

@@ -1,4 +1,4 @@
-"""The dashboard page that shows order counts per stage, recent throughput, queued jobs and circuit breaker states.
+"""The dashboard page that shows order counts per stage, recent throughput, queued jobs, circuit breakers and shops.
 
 The server renders the charts as SVG, so they need no JavaScript.
 """
@@ -69,6 +69,7 @@ def show(context: RequestContext) -> Page:
         "behind_s": overview.behind_s,
         "dead_letters": overview.dead_letters,
         "breakers": overview.breakers,
+        "shops": context.services.shops(),
         "stalled": overview.stall.why if overview.stall else "",
         "bottleneck": overview.bottleneck,
         "now": overview.now,
