@@ -61,8 +61,11 @@ class ShopStore(Protocol):
     def save_cursor(self, shop: str, cursor: ShopCursor, guard: Guard, *, is_current: bool) -> None:
         """Store the cursor. `is_current` means that a listing has reached its end."""
 
-    def save_error(self, shop: str, error: str, *, of_stock: bool = False) -> None:
-        """Store or clear the error of the last pass, or of the last attempt to publish stock."""
+    def save_error(self, shop: str, error: str, *, publishes_stock: bool = True) -> None:
+        """Store or clear the error of the last pass. Without `publishes_stock`, also clear the stock's error."""
+
+    def save_stock_error(self, shop: str, error: str) -> None:
+        """Store the error of an attempt to publish stock, or else the time of its success."""
 
     def enqueue(self, shop: str, modified: Mapping[str, datetime], final_before: datetime) -> None:
         """Make the listed orders due, except those that were already listed with this time once it was final."""

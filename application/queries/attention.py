@@ -132,7 +132,7 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
         problem, action, command = item.problem, item.action, item.command
     elif kind is Kind.SHOP_SYNC:
         action, command = (
-            "Fix the cause; the connector then tries again by itself.",
+            "Fix the cause; the connector then tries again. If you ship the order by hand, deduct its stock.",
             f"orderwright shops sync {command}",
         )
     elif kind is Kind.OVERDUE_DELIVERY:

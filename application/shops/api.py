@@ -112,7 +112,7 @@ class ShopApi(Protocol):
         """
 
     def open_orders(self) -> Iterator[ChangePage]:
-        """Yield the orders of any age for which the shop reserves units."""
+        """Yield at least one page, and the orders of any age for which the shop reserves units."""
 
     def read(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
         """Return up to 100 orders by ID. Omit an order only if the shop says that it does not exist."""

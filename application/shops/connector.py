@@ -42,7 +42,8 @@ _OWN_CHANGES = EventFilter(
 
 
 def subscription_name(shop: str) -> str:
-    return f"shop-{shop}"
+    """Return a name that no user's subscription can have."""
+    return f"shop:{shop}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,7 +83,7 @@ class ShopConnector:
                 self.store.save_error(self.name, str(error))
             raise
         if poll:
-            self.store.save_error(self.name, "")
+            self.store.save_error(self.name, "", publishes_stock=self.stock.settings.publish_stock)
         if products is not None:
             yield from self.stock.publish(products, lease)
 
@@ -125,11 +126,15 @@ class ShopConnector:
         return ShopCursor(start=since, connected_at=now, position=min(since, now), swept_at=now)
 
     def _pages(self, cursor: ShopCursor, since: datetime | None) -> Iterator[ChangePage]:
-        """List the changes. At first, also list older open orders: they reserve stock, or came from a file."""
+        """List the changes. At first and in a sweep, also list older orders that are open on either side."""
         overlap = SWEEP_OVERLAP if _needs_sweep(cursor) else OVERLAP
         start = max(cursor.position - overlap, min(cursor.start, cursor.connected_at))
-        if since or cursor.position < cursor.connected_at - OVERLAP:
-            yield from self.calls.stream(self.calls.api.open_orders())
+        if since or cursor.position < cursor.connected_at - OVERLAP or _needs_sweep(cursor):
+            pages = self.calls.stream(self.calls.api.open_orders())
+            yield (page := next(pages))
+            yield from pages
+            for ids in batches(filter(None, self.queue.orders.from_files(self.store.unshipped_orders())), BATCH):
+                yield ChangePage(dict.fromkeys(ids, page.now), page.now)
         yield from self.calls.stream(self.calls.api.changes(min(start, since or start)))
 
     def _list(self, cursor: ShopCursor, since: datetime | None, lease: Lease) -> None:

@@ -23,7 +23,7 @@ class Draft:
     """The order with the changes so far. `before` is the last read, and `read` what this read will record."""
 
     def __init__(self, view: OrderView, before: ShopOrderRead, context: CommandContext) -> None:
-        self.view = view
+        self.view = self.initial = view
         self.before = self.read = before
         self.context = context
         self.order_id = decode_id(view.order_id)
@@ -48,13 +48,15 @@ class Draft:
             return refusal
         return None
 
-    def conflict(self, description: str, *, once: bool = False) -> None:
+    def conflict(self, description: str, *, once: bool = False, is_shipped: bool = False) -> None:
         """Tell an operator, and hold whatever has not shipped. `description` must not contain personal data."""
         earlier = self.view.process.shop.conflicts
         if once and any(conflict.description == description for conflict in earlier):
             return
         name = f"shop-{len(earlier) + 1}" if can_still_ship(self.view) else ""
-        self.record(ShopConflictDetected(description=description, hold=name, at=self.context.now))
+        self.record(
+            ShopConflictDetected(description=description, hold=name, is_shipped=is_shipped, at=self.context.now)
+        )
         if name:
             self.hold(name)
 
@@ -63,8 +65,11 @@ class Draft:
         self.add(on_order(self.view, PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=by, at=now)))
 
     def shop_id(self, line: OrderLine) -> str:
-        """Return the shop's ID of a line, or "" if it was added in Orderwright."""
-        return line.line_id or dict(enumerate(self.read.line_ids, 1)).get(line.replaces or line.number, "")
+        """Return the shop's ID of a line, or "". One that an operator added belongs to the only line with its SKU."""
+        if line_id := line.line_id or dict(enumerate(self.read.line_ids, 1)).get(line.replaces or line.number):
+            return line_id
+        same = [other.id for other in self.read.lines if other.sku == decode_id(line.sku)]
+        return same[0] if line.edit and not line.bundle and len(same) == 1 else ""
 
     def by_shop_line(self, units: tuple[Units, ...]) -> dict[str, Counter[int]]:
         """Return quantities by line number for each of the shop's lines. Complete bundles count as their line."""

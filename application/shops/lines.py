@@ -5,7 +5,7 @@ the same units, they are removed once.
 """
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from unicodedata import normalize
 
@@ -15,6 +15,7 @@ from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
 from orderwright.application.shops.draft import Draft
+from orderwright.application.shops.shipments import unreported_units
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
@@ -44,10 +45,7 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
     if state.editing or (state.cancelling and difference.add):
         return False
     draft.remember(lines=lines)
-    if {line.id for line in draft.before.lines} - {line.id for line in lines} and (cause := unreadable_amounts(order)):
-        difference.doubts.append(cause)
-    if order.updated_at < draft.before.modified_at:
-        difference.doubts.append("the shop shows an older version of the order, perhaps from a backup")
+    difference.doubts += _doubts(draft, order, lines)
     if not difference.doubts and (difference.add or difference.remove):
         try:
             _apply(draft, order, difference, options)
@@ -55,7 +53,9 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
             difference.doubts.append(describe_refusal(refusal))
     if difference.doubts:
         changes = ", ".join(difference.changes[:10]) or "its lines"
-        draft.conflict(f"the order changed in the shop ({changes}), but {'; '.join(difference.doubts[:3])}")
+        draft.conflict(
+            f"the order changed in the shop ({changes}), but {'; '.join(list(dict.fromkeys(difference.doubts))[:3])}"
+        )
     return True
 
 
@@ -89,6 +89,19 @@ def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, .
     ids, skus = {line.line_id for line in virtual}, {line.sku for line in virtual if draft.before.line_ids}
     lines = [*order.lines, *(line for line in missing if line.id in ids or line.sku in skus)]
     return tuple(sorted(lines, key=lambda line: line.id))
+
+
+def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> Iterator[str]:
+    refunded = {line.id: line.refunded for line in draft.before.lines}
+    if refunded.keys() - {line.id for line in lines} and (cause := unreadable_amounts(order)):
+        yield cause
+    if order.updated_at < draft.before.modified_at:
+        yield "the shop shows an older version of the order, perhaps from a backup"
+    shipped, unreported = draft.shipped(), unreported_units(draft)
+    for line in lines if order.status == "open" else ():
+        is_refunded = line.refunded > refunded.get(line.id, 0) and shipped[line.id] > line.quantity - line.refunded
+        if is_refunded and unreported[line.id]:  # so staff cannot have meant a return
+            yield f"{shipped[line.id]} x {line.sku} had already shipped"
 
 
 def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:

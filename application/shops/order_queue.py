@@ -99,7 +99,7 @@ class OrderQueue:
         try:
             outcome = outcome if outcome.order else self._reread(row)
             while outcome.order and (parcel := outcome.report):
-                if row.writing == parcel.number and row.writing_until and row.writing_until > self.now():
+                if outcome.row.writing:  # an earlier report is neither found nor certain to have failed
                     self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
                     return
                 row = replace(row, writing=parcel.number, writing_until=self.now() + WRITE_TIME)

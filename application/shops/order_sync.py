@@ -95,7 +95,10 @@ class SyncShopOrder(OrderCommand):
     def _sync(self, draft: Draft, order: OrderSnapshot) -> SyncResult:
         is_first_read, original = draft.view.process.shop.last_read is None, details.original_person(draft)
         if order.created_at != draft.before.created_at:
-            if original is None or details.address_hash(draft, order, original) != draft.before.address:
+            has_same_lines = set(order.lines) == set(draft.before.lines)
+            if not (
+                has_same_lines and original and details.address_hash(draft, order, original) == draft.before.address
+            ):
                 return _gone(draft)._replace(is_other_order=True)
             draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
         if not order.lines and order.status not in ENDED and (cause := unreadable_amounts(order)):
@@ -138,7 +141,8 @@ class SyncShopOrder(OrderCommand):
         shipments.follow_shipments(draft, order, is_first_read=is_first_read)
         if order.status in ENDED and draft.before.status not in ENDED:
             _end(draft, order)
-        refunds.record_refunds(draft, order)
+        if not (reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
+            refunds.record_refunds(draft, order)
         _follow_status(draft, reason)
         draft.remember(status=order.status, reason=reason)
 

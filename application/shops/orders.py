@@ -1,13 +1,14 @@
 """Decide what to do with each order that was read from a shop: import it, update it, or leave it."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, timedelta
 
 from orderwright.application.commands.command import CommandContext
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.engine.job_queue_repair import PAGE, read_views
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.intake.accept import Accepted, Intake, Refused
 from orderwright.application.intake.imported_orders import (
@@ -27,7 +28,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import HoldPlaced, OrderPlaced
+from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.shop_connection import ShopOrderRead
 from orderwright.domain.process.steps.context import Changes, require_placed
@@ -42,7 +43,7 @@ _FINAL = ENDED | {"completed"}
 class ShopOrders:
     """Applies one shop's orders. Not thread-safe. `build_intake` receives the `follow_up` of the intake."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - the shop and its dependencies
         self,
         name: str,
         settings: ShopSettings,
@@ -51,7 +52,9 @@ class ShopOrders:
         build_intake: Callable[[FollowUp], Intake] | None,
         *,
         stock_includes_orders: bool,
+        other_shops: Collection[str],
     ) -> None:
+        self._other_shops = other_shops
         self._name = name
         self._settings = settings
         self._options = options
@@ -74,8 +77,8 @@ class ShopOrders:
                 yield Outcome(
                     row=ShopOrderRow(shop_order_id=row.shop_order_id, due_at=row.due_at), label=row.shop_order_id
                 )
-            elif placed := stored.get(order.id):
-                yield self._link(row, order, placed)
+            elif view := stored.get(order.id):
+                yield self._link(row, order, view)
             elif isinstance(result := self._prepare(row, order, cursor), Outcome):
                 yield result
             else:
@@ -96,6 +99,13 @@ class ShopOrders:
         outcome = self._synced(row, order, result)
         return replace(outcome, action="update", detail=news) if news else outcome
 
+    def from_files(self, order_ids: Sequence[str]) -> Iterator[str]:
+        """Yield the shop's ID of each of these orders that was imported from this platform without a connection."""
+        for view in (view for page in batches(order_ids, PAGE) for view in read_views(self._handler.store, page)):
+            placed = require_placed(view)
+            if placed.shop.lower() == self._settings.platform and not view.process.shop.last_read:
+                yield placed.shop_order_id
+
     @property
     def _actor(self) -> str:
         return f"shop:{self._name}"
@@ -115,7 +125,7 @@ class ShopOrders:
         except CommandRefused:
             return order.id
 
-    def _find_stored(self, orders: Sequence[OrderSnapshot]) -> dict[str, OrderPlaced]:
+    def _find_stored(self, orders: Sequence[OrderSnapshot]) -> dict[str, OrderView]:
         """Return, by the shop's ID, the stored order that each one was imported as or whose ID it would take."""
         numbers = {order.id: self._label(order).removeprefix(self._settings.id_prefix) for order in orders}
         imported, ids = ImportedOrders(self._handler.store, numbers.values(), self._options.zone), {}
@@ -126,9 +136,13 @@ class ShopOrders:
             )
             ids[order.id] = encode_id(imported.stored_id(self._label(order), reference))
         views = {view.order_id: view for view in read_views(self._handler.store, list(ids.values()))} if ids else {}
-        return {shop_id: placed for shop_id, order_id in ids.items() if (placed := views[order_id].order.placed)}
+        return {shop_id: views[order_id] for shop_id, order_id in ids.items() if views[order_id].order.placed}
 
-    def _link(self, row: ShopOrderRow, order: OrderSnapshot, placed: OrderPlaced) -> Outcome:
+    def _link(self, row: ShopOrderRow, order: OrderSnapshot, view: OrderView) -> Outcome:
+        placed, read = require_placed(view), view.process.shop.last_read
+        if read and read.shop in self._other_shops and not is_from_other_shop(order.id, placed):
+            problem = f"was imported through the shop {read.shop}; move it back there" if order.status == "open" else ""
+            return self._left(row, order, problem=problem, why=f"imported through the shop {read.shop}")
         is_other = is_from_other_shop(order.id, placed) or times_conflict(order.created_at, placed.ordered_at)
         if placed.shop == order.exported.shop and not is_other:
             return self.update(replace(row, order_id=placed.order_id), order)
@@ -141,10 +155,11 @@ class ShopOrders:
     def _prepare(self, row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor) -> Outcome | OrderSubmission:
         """Return the order to import, or else why it is left alone.
 
-        An order that was placed and completed since the connection is imported, because its goods left without being
+        An order that was completed since the connection is imported, because its goods left without being
         deducted. It is held until an operator decides.
         """
-        is_missed = order.status == "completed" and order.created_at >= cursor.connected_at and not row.problem
+        was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
+        is_missed = order.status == "completed" and was_open
         has_goods = any(line.quantity > line.refunded for line in order.lines)
         if not (has_goods or order.status in ENDED or (not order.lines and unreadable_amounts(order))):
             return self._left(row, order, why="nothing to ship")
@@ -177,7 +192,7 @@ class ShopOrders:
                 yield self._refused(row, order, Refusal(outcome.errors))
             else:
                 [view] = read_views(self._handler.store, [linked.order_id])
-                yield self._link(row, order, require_placed(view))
+                yield self._link(row, order, view)
 
     def _follow_up(self, view: OrderView) -> Changes:
         """Link a new order to the shop before any worker sees it. Its key may not be stored yet, so none is used."""
@@ -203,12 +218,14 @@ class ShopOrders:
 
     def _synced(self, row: ShopOrderRow, order: OrderSnapshot | None, result: SyncResult) -> Outcome:
         is_open = result.view.has_unshipped_goods() or (order is not None and order.status not in _FINAL)
-        if not (result.report and result.report.number == row.writing):
+        is_found = any(report.parcel == row.writing for report in result.view.process.shop.reports)
+        if is_found or not row.writing_until or row.writing_until <= self._handler.now():
             row = replace(row, writing=0, writing_until=None)
+        is_waiting = order is not None and (order.status == "blocked" or bool(row.writing))
         return Outcome(
             row=replace(self._with_units(row, order, result.uncounted), problem=""),
             order=order,
-            delay=self._recheck(order) if order and order.status == "blocked" else DAILY if is_open else None,
+            delay=self._recheck(order) if order and is_waiting else DAILY if is_open else None,
             label=decode_id(row.order_id),
             report=result.report,
             complete=result.complete,

@@ -2,9 +2,10 @@
 
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
+from orderwright.application.shops.shipments import has_unreported
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.process import MoneyOwedSettled, non_gateway_refunds
+from orderwright.domain.process import MoneyOwedSettled, OrderView, edits, non_gateway_refunds
 from orderwright.domain.process.returns.replacement_holds import hold_replacements
 from orderwright.domain.process.shop_changes import can_still_ship
 from orderwright.domain.process.shop_connection import ShopRefundRecorded
@@ -25,39 +26,45 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     itemized = max(0, order.itemized - shop.itemized)
     if new.amount:
         draft.record(ShopRefundRecorded(amount=new, itemized=itemized, at=now))
-    unexplained = _settle(draft, order, new.amount)
-    if unexplained > shop.unexplained_refunds():
+    if _settle(draft, order, new.amount) > shop.unexplained_refunds():
         cause = f"{format_money(new)} was refunded in the shop"
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
-        if new.amount > itemized and can_still_ship(draft.view):
+        is_before_shipping = can_still_ship(draft.view) or (order.status == "open" and has_unreported(draft))
+        if new.amount > itemized and is_before_shipping:
             draft.conflict(f"{cause}, but the refund does not say for which goods")
 
 
 def _settle(draft: Draft, order: OrderSnapshot, new: int) -> int:
-    """Record the debt that the refunds cover as settled, and return the part of them that covers none.
+    """Record the debt that the shop has paid or never collected as settled. Return the refunds that match no debt.
 
-    A refund covers the debts that exist when it is read, and any cancellation. It does not cover a later return: the
-    operator who settles that return decides whether to deduct it. An operator may already have recorded the same money.
+    A refund pays the open debt, and then confirms what an operator has already recorded as settled. It does not pay a
+    later debt, unless the shop cancels the whole order: only an operator knows what it was for.
     """
-    view, placed = draft.view, require_placed(draft.view)
-    state = view.order
-    pending = (
-        open_units(state, view.handed_over()) if state.cancelling and state.is_ending() else state.cancelling_units
-    )
-    cancelled = non_gateway_refunds.unused(view, by_line(pending))
-    debt = cancelled + non_gateway_refunds.refunded(view)
+    debt, before = _debt(draft.view), draft.read.explained
     refunded = max(0, order.refunded - draft.read.surplus)
-    available = refunded - sum(credit.deducted for credit in view.returns.credits)
-    covered = max(min(draft.read.explained + min(new, refunded), debt), min(available, cancelled))
-    explained = max(draft.read.explained, min(covered, refunded))
-    if debt and explained > draft.read.explained and abs(available - debt) <= len(placed.lines):
-        covered, explained = debt, max(explained, available)  # the shop rounds the price of each line differently
-    if not order.collected and order.status in {"cancelled", "trashed"} and not draft.shipped():
-        covered = debt  # the customer never paid
+    new, unpaid = min(new, refunded), debt - draft.view.process.settled.get("outside", 0)
+    paid, explained = new, max(before, min(before + new, debt))
+    has_no_money = not order.collected or order.received == 0
+    if order.status in {"cancelled", "refunded", "trashed"} and not draft.shipped():
+        explained = max(before, min(refunded, debt))
+        paid = debt if has_no_money else explained - before
+    elif has_no_money:
+        paid += debt - _debt(draft.initial)  # the shop will not collect what it has just removed
+    if new and unpaid > 0 and abs(unpaid - new) <= len(require_placed(draft.view).lines):
+        paid, explained = unpaid, before + new  # the shop rounds the price of each line differently
     draft.remember(explained=explained)
-    if (amount := covered - view.process.settled.get("outside", 0)) > 0:
-        money = Money(amount=amount, currency=order.currency)
-        draft.record(
-            MoneyOwedSettled(debt="outside", amount=money, by=draft.context.actor, note="", at=draft.context.now)
-        )
+    if (amount := min(paid, unpaid)) > 0:
+        money, context = Money(amount=amount, currency=order.currency), draft.context
+        draft.record(MoneyOwedSettled(debt="outside", amount=money, by=context.actor, note="", at=context.now))
     return refunded - explained
+
+
+def _debt(view: OrderView) -> int:
+    """Return all that the shop owes or has repaid, once the pending cancellation or edit has finished."""
+    if (edit := view.order.editing) and not view.order.cancelling:
+        view = edits.as_edited(view, edit, edit.at)
+    order = view.order
+    pending = (
+        open_units(order, view.handed_over()) if order.cancelling and order.is_ending() else order.cancelling_units
+    )
+    return non_gateway_refunds.unused(view, by_line(pending)) + non_gateway_refunds.refunded(view)

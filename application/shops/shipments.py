@@ -31,14 +31,13 @@ def staff_parcels(view: OrderView) -> dict[int, Fulfillment]:
 def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool) -> None:
     """Record the parcels that the shop has, and those that were shipped in the shop."""
     _match(draft, order)
-    matched = {report.shipment for report in draft.view.process.shop.reports}.union(draft.before.shipments)
-    numbers = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
-    for shipment in order.shipments:
-        if shipment.id not in matched and shipment.tracking not in numbers:
-            covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
-            _follow_shipment(draft, replace(shipment, units=_rest(draft)) if covers_rest else shipment)
-    is_explained = any(conflict.hold for conflict in draft.view.process.shop.conflicts) and order.shipments
-    if order.status == "completed" != draft.before.status and draft.unshipped() and not is_explained:
+    conflicts = draft.view.process.shop.conflicts
+    for shipment in _new_shipments(draft, order):
+        covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
+        is_ours = {order.status, draft.before.status} <= ACTIVE  # otherwise another location may have shipped it
+        _follow_shipment(draft, replace(shipment, units=_rest(draft)) if covers_rest else shipment, is_ours=is_ours)
+    is_completed = order.status == "completed" != draft.before.status
+    if is_completed and draft.unshipped() and conflicts == draft.view.process.shop.conflicts:
         _follow_completion(draft)
     if is_first_read and order.status == "completed":  # the customer was told before the shop was connected
         for number in _unreported(draft):
@@ -70,6 +69,11 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
             )
         mark_reported(draft, number)
     return None
+
+
+def unreported_units(draft: Draft) -> Counter[str]:
+    """Return, by the shop's line, the units that have left without the shop's knowledge."""
+    return draft.totals(tuple(units for parcel in _unreported(draft).values() for units in parcel.units))
 
 
 def has_unreported(draft: Draft) -> bool:
@@ -127,9 +131,18 @@ def _is_same(shipment: Shipment, number: int, tracking: str, units: Counter[str]
     return bool(shipment.units) and not Counter(shipment.units) - units
 
 
-def _follow_shipment(draft: Draft, shipment: Shipment) -> None:
+def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
+    """Omit the shipments that are known, and those that only repeat the tracking number of a parcel."""
+    reports = draft.view.process.shop.reports
+    known = {report.shipment for report in reports}.union(draft.before.shipments)
+    left = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
+    unmatched = left - {report.tracking for report in reports if report.shipment}
+    return [s for s in order.shipments if s.id not in known and s.tracking not in (unmatched if s.units else left)]
+
+
+def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None:
     """Ship the one parcel that staff must have meant, or else report a conflict."""
-    fitting = [] if has_unreported(draft) else list(_fitting_parcels(draft, shipment))
+    fitting = list(_fitting_parcels(draft, shipment)) if is_ours and not has_unreported(draft) else []
     exact = [(number, lines) for number, lines in fitting if lines is None]
     if len(exact) == 1 or len(fitting) == 1:
         number, lines = (exact or fitting)[0]
@@ -141,7 +154,7 @@ def _follow_shipment(draft: Draft, shipment: Shipment) -> None:
         f"{count} x {skus.get(line_id, 'an item')}" for line_id, count in list(shipment.units.items())[:10]
     )
     details = "; ".join(filter(None, (goods, shipment.tracking and f"tracking number {shipment.tracking}")))
-    draft.conflict(f"the shop has a shipment that matches no parcel ({details or 'no details'})")
+    draft.conflict(f"the shop has a shipment that matches no parcel ({details or 'no details'})", is_shipped=True)
 
 
 def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Mapping[int, int] | None]]:
@@ -161,7 +174,7 @@ def _follow_completion(draft: Draft) -> None:
         if is_only_parcel and not draft.view.order.holds and not draft.run(ShipParcel, parcel=number):
             return
     if can_still_ship(draft.view):
-        draft.conflict("the order was completed in the shop, but Orderwright still has goods to ship")
+        draft.conflict("the order was completed in the shop, but Orderwright still has goods to ship", is_shipped=True)
 
 
 def _check_reports(draft: Draft, order: OrderSnapshot) -> None:

@@ -52,7 +52,7 @@ class StockPublisher:
                 else:
                     yield Entry(product.sku, "stock later", "not raised while an order is not synchronized")
             yield from self._write(changes, errors, lease)
-        self.store.save_error(self.name, "; ".join(errors[:3]), of_stock=True)
+        self.store.save_stock_error(self.name, "; ".join(errors[:3]))
         yield from (Entry("stock", "problem", error) for error in errors)
 
     def _changes(

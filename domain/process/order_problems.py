@@ -205,6 +205,8 @@ def money_owed(view: OrderView) -> list[Item]:
 def _outside_advice(view: OrderView) -> str:
     if view.process.shop_changes:
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
+    if any(conflict.is_shipped for conflict in view.process.shop.conflicts):
+        return "Refund nothing for goods that were shipped in the shop. Refund any others there, then record it as settled."
     if view.process.shop.last_read:
         refunded = format_money(_money(view, view.process.shop.refunded))
         return f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
@@ -529,7 +531,13 @@ def _shop_conflicts(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items() if view.process.shop.conflicts else ():
         action = "Compare the order with the shop, correct either side, then dismiss this item."
         command = _command(view, "attention dismiss", f"{key} --reason ...")
-        if conflict.hold and can_still_ship(view):
+        if conflict.hold and can_still_ship(view) and conflict.is_shipped:
+            action = (
+                "If the goods have left, cancel them here, and deduct them with `orderwright stock adjust` if they came "
+                f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
+            )
+            command = _command(view, "orders cancel", "--reason other")
+        elif conflict.hold and can_still_ship(view):
             action = "Compare the order with the shop. Then cancel it, or correct it and release its hold."
             command = _command(view, "orders release", f"--name {conflict.hold}")
         problem = conflict.description[0].upper() + conflict.description[1:]

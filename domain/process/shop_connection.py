@@ -96,12 +96,16 @@ class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
         return f"parcel {self.parcel} {'is recorded in' if self.shipment else 'will not be reported to'} the shop"
 
 
-class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True):
-    """An operator must compare the order with the connected shop. `hold` names the hold that stops it, if any."""
+class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """An operator must compare the order with the connected shop. `hold` names the hold that stops it, if any.
+
+    `is_shipped` means that the shop has shipped goods which Orderwright could not record as shipped.
+    """
 
     description: str
     hold: str
     at: datetime
+    is_shipped: bool = False
 
     def summary(self) -> str:
         return self.description

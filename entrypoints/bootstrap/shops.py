@@ -52,6 +52,7 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
         runtime.handler(dry_run=dry_run),
         None if dry_run else lambda follow_up: processes.intake(runtime, f"shop:{name}", follow_up=follow_up),
         stock_includes_orders=api.stock_includes_orders,
+        other_shops=runtime.settings.shops.keys() - {name},
     )
     queue = OrderQueue(
         name=name,

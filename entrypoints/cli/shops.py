@@ -12,6 +12,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.background_processes import WithParent, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.time_options import parse_time_option
 from orderwright.entrypoints.cli.write_command_options import DryRun
 
@@ -95,6 +96,7 @@ def sync(
 @command(app, "disconnect")
 def disconnect(cli: Cli, shop: Shop) -> None:
     """Forget the start date and progress of a shop that is no longer in the settings. Its imported orders stay."""
+    from orderwright.application.breakers.model import State
     from orderwright.application.feed.subscriptions import lease_name
     from orderwright.application.shops.connector import subscription_name
     from orderwright.entrypoints.bootstrap import shops
@@ -107,6 +109,10 @@ def disconnect(cli: Cli, shop: Shop) -> None:
             if not shops.progress(runtime).forget(shop):
                 raise Usage(f"no shop named {shop} is connected")
             runtime.open_feed().delete_subscription(name, lease.guard)
+        breakers = runtime.breakers.control()
+        if any(breaker.dependency == name for breaker in breakers.view()):  # no call would ever close it
+            for state in (State.CLOSED, None):
+                breakers.force(name, state, duration=None, who=current_actor(), why="the shop was disconnected")
     cli.echo(f"disconnected the shop {shop}")
 
 

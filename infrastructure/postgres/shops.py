@@ -31,8 +31,11 @@ class PostgresShops:
             guard(connection)
             connection.execute(_SQL["save_cursor"], {"shop": shop, "is_current": is_current, **cursor._asdict()})
 
-    def save_error(self, shop: str, error: str, *, of_stock: bool = False) -> None:
-        self._run("save_stock_error" if of_stock else "save_error", shop=shop, error=_printable(error))
+    def save_error(self, shop: str, error: str, *, publishes_stock: bool = True) -> None:
+        self._run("save_error", shop=shop, error=_printable(error), stock=publishes_stock)
+
+    def save_stock_error(self, shop: str, error: str) -> None:
+        self._run("save_stock_error", shop=shop, error=_printable(error))
 
     def enqueue(self, shop: str, modified: Mapping[str, datetime], final_before: datetime) -> None:
         if modified:

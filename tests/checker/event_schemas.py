@@ -333,7 +333,7 @@ SHAPES |= {
     },
     "ShopRefundRecorded": {"amount": MONEY, "itemized": "amount", "at": "timestamp"},
     "ParcelReported": {"parcel": "count", "shipment": "text", "tracking": "text", "at": "timestamp"},
-    "ShopConflictDetected": {"description": "nonblank", "hold": "text", "at": "timestamp"},
+    "ShopConflictDetected": {"description": "nonblank", "hold": "text", "at": "timestamp", "is_shipped?": "flag"},
     "DelayEmailPrepared": {"units": [UNITS], "expected_on": "date?", "at": "timestamp"},
     "RecoveryRequested": {"at": "timestamp"},
     "RecoveryChecked": {

@@ -167,7 +167,7 @@ class History:
             assert least <= self.fake.available(sku) <= most, sku
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("ORDERWRIGHT_TEST_SHOP_HISTORIES", "3"))))
+@pytest.mark.parametrize("seed", range(1, 1 + int(os.environ.get("ORDERWRIGHT_TEST_SHOP_HISTORIES", "3"))))
 def test_both_sides_agree_or_a_person_is_told(connect, seed):
     shop = connect(settings=STAFF if seed % 3 else {}, publish_stock=True, safety_stock=SAFETY_STOCK)
     history = History(shop, Random(seed))

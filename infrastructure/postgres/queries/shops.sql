@@ -11,7 +11,7 @@ SET start = excluded.start, position = excluded.position, swept_at = excluded.sw
     listed_at = CASE WHEN %(is_current)s THEN clock_timestamp() ELSE s.listed_at END
 
 -- name: save_error
-UPDATE shops SET error = %(error)s WHERE name = %(shop)s AND error <> %(error)s
+UPDATE shops SET error = %(error)s, stock_error = CASE WHEN %(stock)s THEN stock_error ELSE '' END WHERE name = %(shop)s
 
 -- name: save_stock_error
 UPDATE shops s
