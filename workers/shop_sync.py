@@ -96,7 +96,7 @@ class ShopSync:
         with self._leases.hold(lease_name(subscription_name(connector.name)), outside=True) as lease:
             for entry in connector.sync(lease, poll=poll, stock=stock, limit_s=max(settings.poll_s, TICK_S)):
                 level = {"problem": log.warning, "skip": log.debug}.get(entry.action, log.info)
-                level("shop synchronized", shop=connector.name, **entry._asdict())
+                level("shop pass", shop=connector.name, **entry._asdict())
                 stock = stock and entry.action != "stock later"
                 if self._loop.is_stopping():
                     return

@@ -35,7 +35,7 @@ _OWN_CHANGES = EventFilter(
     types=type_names(
         [
             *("HandedOver", "ShipmentAccepted", "TrackingCorrected", "LinesCancelled", "CancellationRefused"),
-            *("OrderEdited", "EditRefused", "HoldReleased", "AttentionDismissed"),
+            *("OrderEdited", "EditRefused", "HoldReleased", "AttentionDismissed", "MoneyOwedSettled"),
         ]
     )
 )
@@ -143,6 +143,7 @@ class ShopConnector:
         reads_again = since is not None and self.store.cursor(self.name) is not None
         if since:  # so that the next pass repeats an interrupted listing
             self.store.save_cursor(self.name, cursor, lease.guard, is_current=False)
+            self.store.wake_orders(self.name, self.store.unshipped_orders())  # no list shows a deleted order
         times = list[datetime]()
         for page in self._pages(cursor, since):
             times = [min([page.now, *times])]

@@ -21,6 +21,7 @@ from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldRele
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_problems import money_owed
 from orderwright.domain.process.shop_changes import can_still_ship, open_conflicts
 from orderwright.domain.process.shop_connection import STATUS_HOLD, ShopRefundRecorded
 from orderwright.domain.process.steps.context import Changes, parcel_stock
@@ -113,10 +114,18 @@ class SyncShopOrder(OrderCommand):
         draft.remember(is_finished=draft.before.is_finished or (has_shipped_all and order.status == "completed"))
         if is_first_read or draft.read != draft.before:
             draft.record(structs.replace(draft.read, modified_at=order.updated_at, at=draft.context.now))
-        complete = (
-            has_shipped_all and order.status == "open" and not (draft.read.is_finished or open_conflicts(draft.view))
+        missing = _missing(draft, order)
+        is_done_here = order.status == "open" and not (
+            report or draft.view.has_unshipped_goods() or open_conflicts(draft.view)
         )
-        return SyncResult(draft.view, draft.changes, report, complete, _missing(draft, order) & Counter(order.reserved))
+        if is_done_here and missing and not money_owed(draft.view):  # the refund of money owed may remove the units
+            goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
+            draft.conflict(
+                f"nothing is left to ship, but the shop still expects {goods}; remove them or end the order there",
+                once=True,
+            )
+        complete = is_done_here and has_shipped_all and not (missing or draft.read.is_finished)
+        return SyncResult(draft.view, draft.changes, report, complete, missing & Counter(order.reserved))
 
     def _confirm_write(self, draft: Draft) -> None:
         incident = self.incident
@@ -157,7 +166,9 @@ def _gone(draft: Draft) -> SyncResult:
 def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
     before = draft.before
     if before.status in ENDED and order.status not in ENDED and _missing(draft, order):
-        draft.conflict(f"the order is no longer {before.status} in the shop, but it stays cancelled here")
+        draft.conflict(
+            f"the order is no longer {before.status} in the shop, but it stays cancelled here; to ship it, create a new order in the shop"
+        )
     elif before.is_finished and order.status == "open" != before.status:
         draft.conflict("the order was reopened in the shop after everything had shipped")
 

@@ -52,7 +52,8 @@ def _settle(draft: Draft, order: OrderSnapshot, new: int) -> int:
         paid += debt - _debt(draft.initial)  # the shop will not collect what it has just removed
     if new and unpaid > 0 and abs(unpaid - new) <= len(require_placed(draft.view).lines):
         paid, explained = unpaid, before + new  # the shop rounds the price of each line differently
-    draft.remember(explained=explained)
+    lowered = draft.before.total - draft.read.total if order.received is None and draft.before.total else 0
+    draft.remember(explained=explained, unrefundable=max(0, draft.read.unrefundable + lowered))
     if (amount := min(paid, unpaid)) > 0:
         money, context = Money(amount=amount, currency=order.currency), draft.context
         draft.record(MoneyOwedSettled(debt="outside", amount=money, by=context.actor, note="", at=context.now))

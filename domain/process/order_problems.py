@@ -196,21 +196,30 @@ def money_owed(view: OrderView) -> list[Item]:
             view,
             "outside",
             outside,
-            f"to {payers} after a cancellation or refund",
+            f"to {'the customer' if view.process.shop.last_read else payers} after a cancellation or refund",
             _outside_advice(view),
         ),
     ]
 
 
 def _outside_advice(view: OrderView) -> str:
+    shop = view.process.shop
     if view.process.shop_changes:
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
-    if any(conflict.is_shipped for conflict in view.process.shop.conflicts):
-        return "Refund nothing for goods that were shipped in the shop. Refund any others there, then record it as settled."
-    if view.process.shop.last_read:
-        refunded = format_money(_money(view, view.process.shop.refunded))
-        return f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
-    return "Refund or credit it there, then record it as settled."
+    if not shop.last_read:
+        return "Refund or credit it there, then record it as settled."
+    refunded, lowered = (format_money(_money(view, n)) for n in (shop.refunded, shop.last_read.unrefundable))
+    advice = (
+        f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
+    )
+    if any(conflict.is_shipped for conflict in shop.conflicts):
+        advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
+    elif shop.last_read.unrefundable > max(0, view.process.settled.get("outside", 0) - shop.last_read.explained):
+        advice = (
+            f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
+            "or by transfer. Refund any rest in the shop, then record it as settled."
+        )
+    return f"First resolve the order's conflict with the shop. {advice}" if open_conflicts(view) else advice
 
 
 def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> Iterator[Item]:
@@ -538,7 +547,7 @@ def _shop_conflicts(view: OrderView) -> Iterator[Item]:
             )
             command = _command(view, "orders cancel", "--reason other")
         elif conflict.hold and can_still_ship(view):
-            action = "Compare the order with the shop. Then cancel it, or correct it and release its hold."
+            action = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
             command = _command(view, "orders release", f"--name {conflict.hold}")
         problem = conflict.description[0].upper() + conflict.description[1:]
         yield Item(

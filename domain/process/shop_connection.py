@@ -47,6 +47,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `shipments`: the IDs of the shop's shipments.
     - `cancelled`: all units that are cancelled once the cancellations from the shop have finished.
     - `surplus`: what the customer paid beyond the order's total, for goods removed before the import.
+    - `unrefundable`: by how much edits have lowered the total in a shop that refunds only up to its current total.
     - `explained`: the part of the shop's refunds that repaid cancelled goods or approved refunds.
     - `is_finished`: the shop has shown the order as completed after everything had shipped.
     """
@@ -66,6 +67,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     shipments: tuple[str, ...] = ()
     cancelled: tuple[Units, ...] = ()
     surplus: int = 0
+    unrefundable: int = 0
     explained: int = 0
     is_finished: bool = False
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.domain.errors import BreakerOpen
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.background_processes import WithParent, serve
@@ -90,7 +91,11 @@ def sync(
         connector, leases = shops.connector(runtime, shop), shops.leases(runtime)
         with leases.hold(lease_name(subscription_name(shop)), wait_s=LEASE_WAIT_S, outside=True) as lease:
             store.wake_problems(shop)
-            return _show(cli, connector.sync(lease, since=start), "")
+            try:
+                return _show(cli, connector.sync(lease, since=start), "")
+            except BreakerOpen:
+                cli.echo(f"see `orderwright breakers list` and `orderwright shops check {shop}`")
+                raise
 
 
 @command(app, "disconnect")

@@ -325,7 +325,7 @@ SHAPES |= {
         **dict.fromkeys(["created_at", "modified_at", "at"], "timestamp"),
         "shop_sends_emails": "flag",
         **dict.fromkeys(["reason?", "address?", "details?"], "nonblank"),
-        **dict.fromkeys(["total?", "surplus?", "explained?"], "count"),
+        **dict.fromkeys(["total?", "surplus?", "unrefundable?", "explained?"], "count"),
         "line_ids?": ["text"],
         "shipments?": ["nonblank"],
         "cancelled?": [UNITS],

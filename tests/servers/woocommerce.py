@@ -44,7 +44,10 @@ class FakeWooCommerce(FakeShop):
         self.key, self.secret, self.can_write = "ck_fake", "cs_fake", True
         self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes"}
         self.statuses = {"pending", "processing", "on-hold", "completed", "failed", "checkout-draft", *_ENDED}
-        self.hooks = [{"id": 1, "topic": "order.updated", "status": "active"}]
+        self.hooks = [
+            {"id": number, "topic": f"order.{topic}", "status": "active"}
+            for number, topic in enumerate(("updated", "created", "deleted"), 1)
+        ]
         self.lists_all_variations = True
         self.orders, self.products = {}, {}
         self.notes, self.refunds, self.fulfillments = defaultdict(list), defaultdict(list), defaultdict(list)

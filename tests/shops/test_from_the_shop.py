@@ -88,12 +88,17 @@ def test_a_swap_within_the_paid_total_is_an_edit_and_a_higher_total_waits(connec
     assert shop.view(raised).order.holds
     if platform == "woocommerce":
         assert "(CUP from 1 to 3), but the shop does not show that the customer has paid" in shop.problems(raised)[0]
+        assert any("Do not refund in the shop the EUR 4.96" in item.action for item in shop.items(swapped))
         shop.execute(ReleaseOrder, raised, name="shop-1")
+        assert shop.problems(raised) == []
+        shop.work()
+        shop.ship(raised)
+        shop.settle()
+        assert (fake.state(raised), "still expects 2 x CUP" in shop.problems(raised)[0]) == ("open", True)
     else:
         fake.pay(raised)
         shop.settle()
-        assert shop.unshipped(raised) == {"CUP": 3}
-    assert shop.problems(raised) == []
+        assert (shop.unshipped(raised), shop.problems(raised)) == ({"CUP": 3}, [])
 
 
 def test_a_refund_before_the_import_reduces_what_ships(connect):
@@ -157,7 +162,8 @@ def test_a_trashed_order_is_cancelled_and_its_return_from_the_trash_is_listed(co
     assert "The shop no longer has this order" in shop.problems(deleted)[0]
     shop.fake.set_status(order, "processing")
     shop.settle()
-    assert "The order is no longer trashed in the shop, but it stays cancelled here" in shop.problems(order)
+    assert "The order is no longer trashed in the shop, but it stays cancelled here" in str(shop.problems(order))
+    assert all("First resolve" in item.action for item in shop.items(order) if item.kind == "money_owed")
 
 
 @only_woocommerce

@@ -88,8 +88,9 @@ def _webhooks(client: Client, _settings: ShopSettings) -> Problem:
     place = "under WooCommerce > Settings > Advanced > Webhooks"
     if disabled := ", ".join(str(hook["id"]) for hook in hooks if hook.get("status") == "disabled"):
         return f"the shop has disabled order webhooks (ID {disabled})", f"activate those for Orderwright {place}"
-    if not any(hook.get("status") == "active" for hook in hooks):
-        return "the shop has no active order webhook", f"add the topics Order created and Order updated {place}"
+    active = {str(hook.get("topic")).removeprefix("order.") for hook in hooks if hook.get("status") == "active"}
+    if missing := ", ".join(f"Order {topic}" for topic in ("created", "updated", "deleted") if topic not in active):
+        return f"the shop has no active webhook for {missing}", f"add these topics {place}"
     return None
 
 
