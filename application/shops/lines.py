@@ -97,8 +97,8 @@ def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> 
         yield cause
     if order.updated_at < draft.before.modified_at:
         yield "the shop shows an older version of the order, perhaps from a backup"
-    shipped, unreported = draft.shipped(), unreported_units(draft)
-    for line in lines if order.status == "open" else ():
+    shipped, unreported = draft.shipped(), unreported_units(draft, order)
+    for line in lines:
         is_refunded = line.refunded > refunded.get(line.id, 0) and shipped[line.id] > line.quantity - line.refunded
         if is_refunded and unreported[line.id]:  # so staff cannot have meant a return
             yield f"{shipped[line.id]} x {line.sku} had already shipped"

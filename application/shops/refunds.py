@@ -2,7 +2,7 @@
 
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
-from orderwright.application.shops.shipments import has_unreported
+from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView, edits, non_gateway_refunds
@@ -29,7 +29,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     if _settle(draft, order, new.amount) > shop.unexplained_refunds():
         cause = f"{format_money(new)} was refunded in the shop"
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
-        is_before_shipping = can_still_ship(draft.view) or (order.status == "open" and has_unreported(draft))
+        is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
         if new.amount > itemized and is_before_shipping:
             draft.conflict(f"{cause}, but the refund does not say for which goods")
 

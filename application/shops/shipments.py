@@ -71,8 +71,11 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
     return None
 
 
-def unreported_units(draft: Draft) -> Counter[str]:
-    """Return, by the shop's line, the units that have left without the shop's knowledge."""
+def unreported_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:
+    """Return, by the shop's line, the units that had left without the shop's knowledge when it changed the order."""
+    last_read = draft.initial.process.shop.last_read
+    if order.status != "open" and (last_read is None or last_read.status == "completed"):
+        return Counter()
     return draft.totals(tuple(units for parcel in _unreported(draft).values() for units in parcel.units))
 
 

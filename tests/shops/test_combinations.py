@@ -33,13 +33,15 @@ shopify = pytest.mark.parametrize("platform", ["shopify"])
 
 
 @woo
-def test_a_refund_just_before_the_parcel_leaves_is_listed(connect):
+@pytest.mark.parametrize("status", ["processing", "completed"])
+def test_a_refund_just_before_the_parcel_leaves_is_listed(connect, status):
     shop = connect(settings=STAFF)
     order = shop.order({"CUP": 2, "TEA": 1})
     shop.fake.refund(order, {"CUP": 2})
     shop.ship(order)
+    shop.fake.set_status(order, status)
     shop.settle()
-    assert shop.problems(order), (shop.shipped(order), shop.fake.reports(order), shop.fake.state(order))
+    assert "2 x CUP had already shipped" in shop.problems(order)[0]
 
 
 @woo
