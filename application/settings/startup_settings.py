@@ -86,6 +86,7 @@ _EXPECTED_FORMATS = {
     "hold_rule": "module:function, such as shop.rules:hold_reason",
     "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
     "mail_language": "a language tag, such as en or pt-BR",
+    "customer_url": "an https:// URL without a password or query, such as https://orders.shop.example",
     "api_url": "an https:// or http:// URL without a password",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
     "url": "an https:// URL without a password or query, such as https://shop.example",
@@ -296,6 +297,17 @@ class Settings(BaseModel):
         (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
     )
     mail_templates: Path | None = Field(None, description="directory of custom email templates")
+    customer_url: Annotated[str, Field(pattern=r"^(https?://[\w.:\[\]-]+(/[\w.~/-]*)?)?$")] = Field(
+        "", description="public URL of `orderwright web --serve customer`; if set, emails link to the order's page"
+    )
+    customer_link_keys: SecretStr | None = Field(
+        None,
+        description="keys for links to the customer's page, separated by spaces, each at least 32 characters; links "
+        "are signed with the first key and verified with any key",
+    )
+    customer_link_days: int = Field(
+        90, ge=1, le=3650, description="days after an order, its returns and its refunds end until its link expires"
+    )
     alert_mail: str = Field("", description="recipient of the alert emails from `orderwright alerts`")
     alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
         7, description="hour (UTC) at which the daily summary is sent to alert_mail"

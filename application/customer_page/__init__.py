@@ -1,0 +1,1 @@
+"""The order status page for customers: its signed links, its content and its actions."""
