@@ -74,7 +74,7 @@ def web(  # noqa: PLR0913 - one parameter per option
             tune_gc()  # for large batches of orders
         if child:
             return process
-        _print_addresses(cli, process, host, has_api="api" in names)
+        _print_addresses(cli, process, host, has_api="api" in names, in_dev=with_parent)
         if workers == 1:
             return process
         return WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
@@ -82,7 +82,7 @@ def web(  # noqa: PLR0913 - one parameter per option
     return serve(cli, "web", create_process, with_parent=with_parent, child=child[0] if child else 0)
 
 
-def _print_addresses(cli: Cli, process: "WebProcess", host: str, *, has_api: bool) -> None:
+def _print_addresses(cli: Cli, process: "WebProcess", host: str, *, has_api: bool, in_dev: bool) -> None:
     from orderwright.application.loopback import is_loopback
 
     for url in process.startup_links():
@@ -90,7 +90,8 @@ def _print_addresses(cli: Cli, process: "WebProcess", host: str, *, has_api: boo
         if not is_loopback(host):
             cli.echo(EXPOSURE_WARNING)
     if has_api:
-        cli.echo(f"HTTP API: /api/v1 on port {process.port}; create a token with `orderwright tokens create`")
+        hint = "" if in_dev else "; create a token with `orderwright tokens create NAME --scope read`"
+        cli.echo(f"HTTP API: /api/v1 on port {process.port}{hint}")
         if not is_loopback(host):
             cli.echo("warning: API tokens are sent unencrypted unless a reverse proxy provides TLS")
 
