@@ -1,6 +1,9 @@
 """`orderwright dev`: run a complete local installation for development."""
 
+import json
 import os
+import shlex
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
 
@@ -21,6 +24,21 @@ if TYPE_CHECKING:
 START_TIMEOUT_S = 60.0
 REPORT_INTERVAL_S = 5.0
 DASHBOARD_PORT = 8080
+SAMPLE_ORDER = {
+    "order_id": "SAMPLE-1",
+    "currency": "EUR",
+    "lines": [{"sku": "CUP-BLUE", "quantity": 2, "amount": 1990}],
+    "shipping": 490,
+    "total": 2480,
+    "ship_to": {
+        "name": "Ada Lovelace",
+        "street": "Torstraße 1",
+        "postal_code": "10119",
+        "city": "Berlin",
+        "country": "DE",
+    },
+    "payment": {"token": "tok_visa_4242"},
+}
 
 
 @command(app, "dev")
@@ -71,7 +89,7 @@ def dev(
         try:
             runtime.maintenance.require_schema()
             url = cli.settings.gateway_url or _start_simulator(
-                cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", _with_dev_defaults(cli, behaviour)]
+                cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", behaviour]
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
             for child in children(
@@ -82,21 +100,11 @@ def dev(
             if has_web_extra() and not stopper.is_set():
                 supervisor.start(_dashboard_process(port))
             if not headless:
-                cli.echo(_welcome_message(cli, url, len(supervisor.pids())))
+                cli.echo(_welcome_message(cli, runtime, url, len(supervisor.pids())))
             _report_status(cli, runtime, stopper, headless=headless)
         finally:
             stopped_cleanly = supervisor.close()
     return 0 if stopped_cleanly else FAILED
-
-
-def _with_dev_defaults(cli: Cli, behaviour: str) -> str:
-    """Make the simulated carrier return label files, and accept drop-offs from a manual warehouse."""
-    import json
-
-    defaults = {"sample_labels": True, "drop_offs": "manual" in cli.settings.warehouse_services}
-    with suppress(ValueError, TypeError):  # the simulator reports invalid JSON
-        return json.dumps({**defaults, **json.loads(behaviour)})
-    return behaviour
 
 
 def _dashboard_process(port: int | None) -> "Child":
@@ -135,20 +143,43 @@ def _environment(cli: Cli) -> dict[str, str]:
     return {**os.environ, **overrides}
 
 
-def _welcome_message(cli: Cli, url: str, processes: int) -> str:
-    where = f" --data-dir {cli.flags['data_dir']}" if "data_dir" in cli.flags else ""
+def _welcome_message(cli: Cli, runtime: "Runtime", url: str, processes: int) -> str:
+    commands = "".join(
+        f"  {program()} {shlex.join([*words, *_shared_options(cli)])}\n" for words in _suggestions(cli, runtime)
+    )
+    variable = " and with the same DATABASE_URL" if cli.loaded[1]["database_url"] == "environment" else ""
     outbox = "The intake process reads new orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
     warehouse = {
         "": "Parcels ship automatically. To pick, print and ship them, set ORDERWRIGHT_WAREHOUSE_SERVICE=manual.\n",
         "manual": "Print labels and packing slips, and ship parcels, on the dashboard's Warehouse page.\n",
     }.get("manual" if "manual" in (services := cli.settings.warehouse_services) else max(services), "")
     return (
-        f"{outbox}{processes} processes running; external services are at {url}. In another terminal:\n"
-        f"  {program()} stock receive MAIN CUP-BLUE 100 --delivery truck-1{where}\n"
-        f"  {program()} submit orders.jsonl{where}\n"
-        f"  {program()} orders list{where}\n"
+        f"{outbox}{processes} processes running; external services are at {url}.\n"
+        f"Try these commands in another terminal, in this directory{variable}:\n{commands}"
         f"{warehouse}Press Ctrl-C to stop."
     )
+
+
+def _suggestions(cli: Cli, runtime: "Runtime") -> Iterator[list[str]]:
+    """Write the sample order to the data directory, and yield the arguments of the commands to try."""
+    sample = cli.settings.data_dir / "sample-order.json"
+    sample.write_text(json.dumps(SAMPLE_ORDER, indent=2, ensure_ascii=False) + "\n", encoding="utf-8")
+    if stocked := [entry.id for entry in cli.settings.warehouses if entry.track_stock and entry.skus is None]:
+        yield ["stock", "receive", stocked[0], "CUP-BLUE", "100", "--delivery", "truck-1"]
+    yield ["submit", str(sample)]
+    yield ["orders", "show", str(SAMPLE_ORDER["order_id"])]
+    if has_web_extra() and all(token.name != "dev" for token in runtime.api_tokens().all()):
+        yield ["tokens", "create", "dev", "--scope", "read", "--scope", "submit"]
+
+
+def _shared_options(cli: Cli) -> list[str]:
+    """Return the options that connect a command in another terminal to this installation."""
+    options = {name: value for name, value in cli.flags.items() if not name.startswith("log_")}
+    if cli.loaded[1]["data_dir"] == "environment":
+        options["data_dir"] = cli.settings.data_dir
+    if config := cli.config or os.environ.get("ORDERWRIGHT_CONFIG"):
+        options["config"] = config
+    return [word for name, value in options.items() for word in (f"--{name.replace('_', '-')}", str(value))]
 
 
 def _report_status(cli: Cli, runtime: "Runtime", stopper: Stopper, *, headless: bool) -> None:

@@ -48,7 +48,11 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     ] = False,
     with_parent: WithParent = False,
 ) -> None:
-    """Serve fake payment, carrier, warehouse, email and risk services over HTTP. They record every operation."""
+    """Serve fake payment, carrier, warehouse, email and risk services over HTTP. They record every operation.
+
+    The carrier returns sample label files, so the ledger contains addresses; `sample_labels` in --behaviour turns
+    this off. If a warehouse is `manual`, the carrier delivers parcels without a reported handover (`drop_offs`).
+    """
     cli.start_logging()
     _check_host(host, exposed=exposed)
     _require_httptools()
@@ -56,7 +60,7 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
 
     ledger_path = ledger or cli.settings.data_dir / "ledger.db"
     ledger_path.parent.mkdir(parents=True, exist_ok=True)
-    configuration = _parse_behavior(behaviour, latency_ms)
+    configuration = _parse_behavior(cli, behaviour, latency_ms)
     heartbeat = _heartbeat(cli)
     if with_parent:
         stop_with_parent()
@@ -95,15 +99,16 @@ def _heartbeat(cli: Cli) -> "Heartbeat | NullHeartbeat":
     return NullHeartbeat() if directory is None else Heartbeat(directory, "simulator", live_s=cli.settings.stuck_s)
 
 
-def _parse_behavior(text: str, latency_ms: int | None) -> "Behavior":
+def _parse_behavior(cli: Cli, text: str, latency_ms: int | None) -> "Behavior":
     import json
 
     from pydantic import ValidationError
 
     from orderwright.entrypoints.bootstrap.simulator import Behavior
 
+    defaults: dict[str, object] = {"sample_labels": True, "drop_offs": "manual" in cli.settings.warehouse_services}
     try:
-        configuration = json.loads(text)
+        configuration = {**defaults, **json.loads(text)}
         if latency_ms is not None:
             configuration["latency"] = {"fixed_ms": latency_ms}
         return Behavior.model_validate_json(json.dumps(configuration))

@@ -42,6 +42,8 @@ SETTINGS: Mapping[str, Any] = {
 
 BEHAVIOUR = json.dumps(
     {
+        "sample_labels": False,
+        "drop_offs": False,
         "review_share": 0.03,
         "reject_share": 0.012,
         "hard_decline_share": 0.015,

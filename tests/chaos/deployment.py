@@ -41,6 +41,8 @@ FAILPOINT_LOG = "failpoints.log"
 WAREHOUSES = ("EAST", "WEST")
 ROLES = ("worker-1", "worker-2", "relay", "projector")
 BEHAVIOUR: dict[str, Any] = {
+    "sample_labels": False,
+    "drop_offs": False,
     "review_share": 0.015,
     "reject_share": 0.01,
     "hard_decline_share": 0.02,

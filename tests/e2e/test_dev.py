@@ -1,7 +1,9 @@
-"""`orderwright dev` restarts crashed child processes and stops all of them on exit."""
+"""`orderwright dev` suggests commands that work, restarts crashed child processes and stops all of them on exit."""
 
 import os
+import re
 import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -36,18 +38,25 @@ def roles(pid: int) -> dict[str, int]:
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
-def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program, tmp_path: Path) -> None:
-    data_dir = ("--data-dir", "data")
+def test_dev_suggests_working_commands_and_supervises_its_children(standalone: Program, tmp_path: Path) -> None:
+    data_dir = ("--data-dir", "my data")
+    (tmp_path / "orderwright.toml").write_text('warehouses = [{id = "LEEDS"}]')
     port = str(reserve_port())
-    with standalone.running("dev", "--workers", "1", "--port", port, *data_dir) as dev:
+    interpreter = Program(tmp_path, {}, command=[sys.executable, "-m", "orderwright"])  # a fork has another name
+    shell = Program(tmp_path, {}, command=["sh", "-c"])
+    with interpreter.running("dev", "--workers", "1", "--port", port, *data_dir) as dev:
         dev.await_output("Press Ctrl-C to stop")
         dev.await_output(f":{port}/")
         assert "the port is in use" in standalone.call("dev", "--port", port, *data_dir).err
         assert standalone.call("reconcile", *data_dir).code == 0
         findings = standalone.call("doctor", "--json", *data_dir).json()
         assert [finding["state"] for finding in findings if finding["check"] == "gateway"] == ["ok"]
+        suggested = re.findall(r"^  (\S+ -m orderwright (\w+).*)", dev.log.read_text(), re.MULTILINE)
+        assert {"stock", "submit", "orders", "tokens"} <= {name for _, name in suggested}
+        for line, _ in suggested:
+            assert (result := shell.call(line)).code == 0, f"{line}: {result.err}"
         order_file(tmp_path / "o.jsonl", 5)
-        standalone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *data_dir)
+        standalone.call("stock", "receive", "LEEDS", "TEA", "10", "--delivery", "D-1", *data_dir)
         all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "webhook-sender", "web"}
         await_that(lambda: roles(dev.process.pid).keys() == all_roles)  # the dashboard may retry binding a port
         before = roles(dev.process.pid)
@@ -55,7 +64,7 @@ def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program
         standalone.call("submit", "o.jsonl", *data_dir)
         await_that(lambda: roles(dev.process.pid).get("worker", before["worker"]) != before["worker"])
         list_closed = ("orders", "list", "--stage", "closed", "--json", *data_dir)
-        await_that(lambda: len(standalone.call(*list_closed).json()) == 5, within_s=60)
+        await_that(lambda: len(standalone.call(*list_closed).json()) == 6, within_s=60)  # with the sample order
         all_children = children(dev.process.pid)
         assert dev.stop(signal.SIGINT).code == 0
     assert not [line for pid, line in all_children.items() if Path(f"/proc/{pid}").exists()]
