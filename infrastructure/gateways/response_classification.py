@@ -52,13 +52,17 @@ def parse_status_lookup(response: HttpResponse, expected: TypeAdapter[M]) -> M |
     """
     if response.status != 404:
         return parse(response, expected)
-    problem = _parse_problem(response)
-    if problem is None or problem.error != "unknown_key":
-        raise OutcomeUnknown(
-            "cannot tell whether the service executed the request: its status lookup returned 404 without the error "
-            "code unknown_key"
+    if has_error_code(response, 404, "unknown_key"):
+        return None
+    cause = "without the error code unknown_key"
+    if not is_json(response):
+        cause = (
+            f"with {_describe_content_type(response.headers.get('content-type'))}; the error code unknown_key counts "
+            "only in uncompressed UTF-8 JSON with the header Content-Type: application/json"
         )
-    return None
+    raise OutcomeUnknown(
+        f"cannot tell whether the service executed the request: its status lookup returned 404 {cause}"
+    )
 
 
 def has_error_code(response: HttpResponse, status: int, error: str) -> bool:

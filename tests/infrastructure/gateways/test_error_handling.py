@@ -327,6 +327,13 @@ def test_generic_404_does_not_mean_that_the_key_is_unknown() -> None:
             payments.inquire(REQUEST)
 
 
+def test_a_lookup_response_without_a_content_type_is_rejected_and_the_error_names_the_header() -> None:
+    script = respond_with(b'HTTP/1.1 404 Not Found\r\ncontent-length: 24\r\n\r\n{"error": "unknown_key"}')
+    expected = pytest.raises(OutcomeUnknown, match=r"404 with no content type.*Content-Type: application/json")
+    with scripted_server(script) as server, gateway(server.url) as payments, expected:
+        payments.inquire(REQUEST)
+
+
 def test_refused_connection_raises_unavailable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
