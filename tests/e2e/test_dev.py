@@ -1,10 +1,12 @@
 """`orderwright dev` suggests commands that work, restarts crashed child processes and stops all of them on exit."""
 
+import json
 import os
 import re
 import signal
 import sys
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
@@ -65,6 +67,8 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone: P
         await_that(lambda: roles(dev.process.pid).get("worker", before["worker"]) != before["worker"])
         list_closed = ("orders", "list", "--stage", "closed", "--json", *data_dir)
         await_that(lambda: len(standalone.call(*list_closed).json()) == 6, within_s=60)  # with the sample order
+        with urlopen(f"http://127.0.0.1:{(tmp_path / 'my data/simulator.port').read_text().strip()}/control") as reply:
+            assert json.load(reply)["sample_labels"]  # the default of `orderwright simulator`
         all_children = children(dev.process.pid)
         assert dev.stop(signal.SIGINT).code == 0
     assert not [line for pid, line in all_children.items() if Path(f"/proc/{pid}").exists()]
