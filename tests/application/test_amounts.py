@@ -28,3 +28,18 @@ def test_grammar_matches_the_table_in_the_module_docstring(parse, expected):
             return None
 
     assert [read(text) for text in TEXTS] == expected
+
+
+@pytest.mark.parametrize(
+    ("currency", "accepted", "refused"),
+    [
+        ("EUR", {"20": 20, "20.00": 2000, "20,00": 2000}, ("20.0", "20.001", "20.", "1.000", "-20.00", "2e3")),
+        ("JPY", {"20": 20}, ("20.00", "1,000")),
+        ("KWD", {"20": 20, "20.000": 20000}, ("20.00", "20.0000")),
+    ],
+)
+def test_the_amount_option_needs_all_decimal_places_of_the_currency_or_none(currency, accepted, refused):
+    assert {text: amounts.parse_decimal_or_minor_units(text, currency) for text in accepted} == accepted
+    for text in refused:
+        with pytest.raises(CommandRefused, match=f"for 5 {currency}"):
+            amounts.parse_decimal_or_minor_units(text, currency)
