@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from orderwright.entrypoints.cli.help_classes import Group
 from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 
 HELP = "Crash-safe order fulfillment from acceptance to delivery, event-sourced on PostgreSQL."
@@ -36,6 +37,6 @@ def root(
 
 def group(name: str, description: str) -> typer.Typer:
     """Register and return a command group."""
-    subcommands = typer.Typer(help=description, no_args_is_help=True)
+    subcommands = typer.Typer(cls=Group, help=description, no_args_is_help=True)
     app.add_typer(subcommands, name=name)
     return subcommands

@@ -33,6 +33,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     rows: Sequence[R],
     execute: "Callable[[R], CommandResult]",
     *,
+    operation: str,
     summary: str,
     dry_run: bool,
     duplicate: str = "",
@@ -57,7 +58,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
                 notable = (
                     dry_run or not result.applied or result.effect.other_orders or result.effect.owed or result.notice
                 )
-                message = describe(result, duplicate) if notable else ""
+                message = describe(operation, result, dry_run=dry_run, duplicate=duplicate) if notable else ""
             if message and (dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
                 cli.echo(f"{label(row)}: {message}")
             show(number, len(rows))

@@ -20,6 +20,7 @@ import typer
 
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli import exit_codes
+from orderwright.entrypoints.cli.help_classes import Command
 from orderwright.entrypoints.cli.output import Format, Row, emit_object, emit_rows
 
 if TYPE_CHECKING:
@@ -167,7 +168,7 @@ def command(
     def register(function: CommandFunction) -> CommandFunction:
         # Typer keeps a docstring's line breaks, which makes the help ragged on a narrower terminal.
         description = re.sub(r"(?<=\S)\n(?=\S)", " ", inspect.getdoc(function) or "")
-        app.command(name, help=description, context_settings=context)(
+        app.command(name, cls=Command, help=description, context_settings=context)(
             _with_shared_options(function, OUTPUT if data else {}, {**(settings or {}), **SHARED_OPTIONS})
         )
         return function

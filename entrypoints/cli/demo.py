@@ -169,7 +169,7 @@ def _next_steps(directory: Path, example_id: str) -> str:
     return (
         "\nExplore the results (the database starts automatically):\n"
         f"  {executable} orders show {shlex.quote(example_id)} {data_dir_option}\n"
-        f"  {executable} orders list --stage cancelled {data_dir_option}\n"
+        f"  {executable} orders list --status cancelled {data_dir_option}\n"
         f"  {executable} returns list {data_dir_option}\n"
         f"  {executable} stock show {data_dir_option}\n"
         f"  {executable} doctor {data_dir_option}\n"

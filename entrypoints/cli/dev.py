@@ -12,6 +12,7 @@ import typer
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.orders import status_name
 from orderwright.entrypoints.cli.outgoing_webhooks import dev_allowed_networks
 from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import Stopper, stopping
@@ -192,7 +193,7 @@ def _report_status(cli: Cli, runtime: "Runtime", stopper: Stopper, *, headless: 
             continue
         with suppress(StoreUnavailable):
             counts = runtime.queries.orders.counts()
-            line = ", ".join(f"{count} {stage}" for stage, count in counts.items() if count)
+            line = ", ".join(f"{count} {status_name(stage)}" for stage, count in counts.items() if count)
             if line and line != last:
                 cli.echo(line)
             last = line

@@ -11,6 +11,7 @@ import typer
 
 from orderwright.application.diagnostics import heartbeat_probes
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.help_classes import Command
 
 app = group("health", "Liveness and readiness probes. They read a heartbeat file and open no connections.")
 
@@ -25,13 +26,13 @@ RuntimeDir = Annotated[
 ]
 
 
-@app.command("live")
+@app.command("live", cls=Command)
 def live(runtime_dir: RuntimeDir = None) -> None:
     """Exit with code 0 if the process's main loop is running, otherwise 1."""
     _run_probe("live", runtime_dir)
 
 
-@app.command("ready")
+@app.command("ready", cls=Command)
 def ready(runtime_dir: RuntimeDir = None) -> None:
     """Exit with code 0 if the process recently reached its dependencies, such as the database, otherwise 1."""
     _run_probe("ready", runtime_dir)

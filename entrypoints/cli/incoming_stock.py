@@ -237,8 +237,7 @@ def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"], *
     changed = 0
     if len(commands) == 1:
         result = execute(commands[0], dry_run=dry_run)
-        subject = f"{commands[0].sku} at {commands[0].warehouse}"
-        return report(cli, subject, result, dry_run=dry_run, duplicate="was already recorded")
+        return report(cli, commands[0], result, dry_run=dry_run, duplicate="was already recorded")
     parts = [StockBatch(part) for part in batches(commands, BATCH_SIZE)]
     for part in parts if len(parts) > 1 and not dry_run else ():
         execute(part, dry_run=True)

@@ -100,7 +100,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
         result = handler.execute(request, actor=current_actor(), key=key)
         if result.applied:
             return _wait_for_cancellation(cli, handler, encoded, before)
-    return report(cli, request.order_id, result, dry_run=False)
+    return report(cli, request, result, dry_run=False)
 
 
 def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: str, dry_run: bool) -> int:
@@ -128,6 +128,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
             cli,
             rows,
             cancel_row,
+            operation=CancelOrder.operation,
             summary="cancellations requested",
             dry_run=dry_run,
             label=lambda row: f"{row.location}: {decode_id(row.order_id)}",
@@ -293,7 +294,8 @@ def parcel(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Record a parcel as delivered, lost or returned.
 
-    This does not compensate the customer. For that, run `parcels reship` or `parcels refund`.
+    This does not compensate the customer. For that, run `parcels reship` or `parcels refund`. To report that a parcel
+    has left the warehouse, run `parcels shipped`.
     """
     from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 

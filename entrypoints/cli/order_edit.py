@@ -86,7 +86,7 @@ def edit(  # noqa: PLR0913 - one argument per option
             note=note,
         )
         result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, request.order_id, result, dry_run=dry_run)
+    return report(cli, request, result, dry_run=dry_run)
 
 
 def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> "Swap":

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from orderwright.domain.order import Hold
     from orderwright.entrypoints.bootstrap import Runtime
 
-app = group("orders", "Inspect, hold, change and cancel orders.")
+app = group("orders", "Inspect, hold, change and cancel orders. To refund one, use `payments refund`.")
 
-LIST_COLUMNS = ["order_id", "stage", "payment", "fulfillment", "stuck", "total", "parcels", "placed_at"]
+LIST_COLUMNS = ["order_id", "status", "payment", "fulfillment", "stuck", "total", "parcels", "placed_at"]
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 _ADDRESS_FIELDS = ("company", "name", "street", "street2", "postal_code", "city", "region", "country")
 _PERSONAL_FIELDS = ("email", "phone", "ship_to", "bill_to", "note", "gift_message", "fields")
@@ -42,7 +42,7 @@ MoneyFormatter = Callable[[int], str]
 def list_orders(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     stage: Annotated[
-        str | None, typer.Option(help="filter by order stage, such as held, backordered or closed")
+        str | None, typer.Option("--status", "--stage", help="filter by status, such as held, backordered or shipped")
     ] = None,
     payment: Annotated[str | None, typer.Option(help="filter by payment status, such as authorized or unpaid")] = None,
     fulfillment: Annotated[
@@ -64,7 +64,9 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
     from orderwright.application.projections.query_interface import OrderFilter
 
-    _check_choice("--stage", stage, STAGES)
+    stages = {status_name(name): name for name in STAGES}
+    if stage not in STAGES:
+        _check_choice("--status", stage, tuple(stages))
     _check_choice("--payment", payment, PAYMENTS)
     _check_choice("--fulfillment", fulfillment, FULFILLMENTS)
     encoded_prefix = encode_prefix(prefix) if prefix else None
@@ -73,7 +75,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         orders = runtime.queries.orders
         customers = _customers_by_email(cli, runtime, email) if email is not None else None
         criteria = OrderFilter(
-            stage=stage,
+            stage=stage and stages.get(stage, stage),
             payment=payment,
             fulfillment=fulfillment,
             hold=hold,
@@ -85,10 +87,15 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         matches = orders.find(criteria, limit=limit, at_least=at_least, personal_data=True)
         rows = ({**asdict(order.summary), "stuck": order.stuck} for order in matches)
         if cli.output_format == "table":
-            rows = (_format_amounts(row) for row in rows)
+            rows = (_format_amounts(row) | {"status": status_name(row["stage"])} for row in rows)
         count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
         cli.echo(f"showing the newest {limit} orders; increase --limit to show more")
+
+
+def status_name(stored: str) -> str:
+    """Return the API's name for the stored stage of an order or state of a parcel."""
+    return {"handed_over": "shipped", "stood_down": "cancelled"}.get(stored, stored)
 
 
 def _customers_by_email(cli: Cli, runtime: "Runtime", email: str) -> list[str]:
@@ -123,9 +130,12 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     if order["paid_at_checkout"]:
         formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
         amounts.insert(1, "paid_at_checkout")
-    cli.object(
-        {key: formatted[key] for key in ("order_id", "customer_id", *_STATUS_FIELDS, *amounts, "placed_at")} | details
-    )
+    formatted["parcels"] = [{**parcel, "state": status_name(parcel["state"])} for parcel in order["parcels"]]
+    status = {"status": status_name(order["stage"]), "summary": order["why"]}
+    if order["stalled"]:
+        status["stalled"] = order["stalled"]
+    fields = ("order_id", "customer_id", *_STATUS_FIELDS, *amounts, "placed_at")
+    cli.object(status | {key: formatted[key] for key in fields} | details)
     for title, key, columns in _SECTIONS:
         if formatted[key]:
             print(f"\n{title}")
@@ -133,9 +143,6 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(order["attention"])
-    cli.echo(order["why"])
-    if order["stalled"]:
-        cli.echo(f"stalled: {order['stalled']}")
 
 
 def _optional_columns(order: Mapping[str, Any]) -> Iterator[str]:

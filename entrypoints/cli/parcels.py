@@ -144,6 +144,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
 
 def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *, key: str, dry_run: bool) -> int:
     from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
+    from orderwright.application.shipping.commands import ShipParcel
     from orderwright.application.shipping.shipment_csv import read_shipments
 
     shipments = [Shipment(order_id=order_id, carrier=carrier) for order_id in dict.fromkeys(orders)]
@@ -164,6 +165,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *,
             cli,
             shipper.plan(shipments),
             ship,
+            operation=ShipParcel.operation,
             summary="parcels shipped",
             dry_run=dry_run,
             label=lambda plan: ": ".join(filter(None, (plan.location, plan.shipment.name))),
@@ -271,7 +273,7 @@ def short(  # noqa: PLR0913 - one parameter per option
     with cli.runtime() as runtime:
         result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), key=key, dry_run=dry_run)
     duplicate = "" if key else "already reported, nothing written off; if more units are missing, use --additional"
-    code = report(cli, request.order_id, result, dry_run=dry_run, duplicate=duplicate)
+    code = report(cli, request, result, dry_run=dry_run, duplicate=duplicate)
     missing = sum(units.quantity for units in result.effect.units)
     if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
         cli.echo(

@@ -64,7 +64,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
         )
         request = RefundOrder(order_id, lines=lines, shipping=shipping, amount=minor_units, reason=reason, note=note)
         result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, request.order_id, result, dry_run=dry_run, duplicate=f"already refunded with the key {key}")
+    return report(cli, request, result, dry_run=dry_run, duplicate=f"already refunded with the key {key}")
 
 
 @command(app, "withdraw")

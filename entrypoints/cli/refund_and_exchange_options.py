@@ -96,4 +96,4 @@ def execute_with_fee(
         handler = runtime.handler(dry_run=dry_run)
         request = build(order_id, fee=0 if fee is None else parse_fee(fee, handler.currency(encoded)))
         result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, request.order_id, result, dry_run=dry_run)
+    return report(cli, request, result, dry_run=dry_run)

@@ -51,6 +51,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     web,
 )
 from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.help_classes import Context, Group
 
 __all__ = ["app"]
 
@@ -58,16 +59,16 @@ PANELS = {
     "Try it": ("demo", "dev"),
     "Orders": (
         "submit",
-        "shops",
         "orders",
         "attention",
-        "steps",
         "parcels",
         "payments",
         "returns",
-        "customers",
         "stock",
         "bundles",
+        "steps",
+        "customers",
+        "shops",
         "report",
     ),
     "Processes": (
@@ -110,6 +111,14 @@ PANELS = {
 }
 _PANEL_OF = {name: panel for panel, names in PANELS.items() for name in names}
 
+
+class _Root(Group):
+    def list_commands(self, ctx: Context) -> list[str]:
+        """Follow the order of `PANELS`. By default, Typer lists all plain commands before the groups."""
+        return sorted(super().list_commands(ctx), key=list(_PANEL_OF).index)
+
+
+app.info.cls = _Root
 for _command in app.registered_commands:
     _command.rich_help_panel = _PANEL_OF[str(_command.name)]
 for _group in app.registered_groups:

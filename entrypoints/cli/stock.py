@@ -16,7 +16,7 @@ from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, report
+from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, describe, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
@@ -98,7 +98,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
         window_s = runtime.settings.consolidation_window_s
     if dry_run or not result.applied:
         duplicate = f"delivery {delivery} was already recorded{_FURTHER_PART}"
-        return report(cli, f"{sku} at {warehouse}", result, dry_run=dry_run, duplicate=duplicate)
+        return report(cli, request, result, dry_run=dry_run, duplicate=duplicate)
     remarks = [*map(str, result.effect.incoming), *filter(None, [result.notice])]
     cli.echo("; ".join([f"received {quantity} of {sku} at {warehouse}", *remarks]))
     if window_s and (orders := result.effect.other_orders):
@@ -111,7 +111,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
 
 def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str, *, dry_run: bool) -> int:
-    from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS, ReceiveDelivery
+    from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
 
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
     starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
@@ -129,9 +129,9 @@ def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str, *, d
             earlier -= len(result.effect.stock)
             for change in result.effect.stock if dry_run else ():
                 cli.echo(str(change))
-            report(
-                cli, f"delivery {delivery}", result, dry_run=dry_run, duplicate=f"was already recorded{_FURTHER_PART}"
-            )
+            duplicate = f"was already recorded{_FURTHER_PART}"
+            text = describe(ReceiveStock.operation, result, dry_run=dry_run, duplicate=duplicate)
+            cli.echo(f"{'dry run: ' if dry_run else ''}delivery {delivery}: {text}")
     if empty := [row for row in rows if not row.units]:
         cli.echo(f"skipped {len(empty)} row(s) with quantity 0, starting with {empty[0].location}")
     summary = f"{len(items)} of {len(rows)} SKUs received" + (f" ({earlier} booked earlier)" if earlier else "")
@@ -180,21 +180,25 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
 
-        def adjust_row(row: StockRow) -> "CommandResult":
+        def request(row: StockRow) -> AdjustStock:
             explanation = required_reason(row.extra.get("reason") or reason)
-            request = AdjustStock(row.warehouse, decode_id(row.sku), row.units, reason=explanation)
-            return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
+            return AdjustStock(row.warehouse, decode_id(row.sku), row.units, reason=explanation)
+
+        def adjust_row(row: StockRow) -> "CommandResult":
+            return handler.execute(request(row), actor=current_actor(), key=key, dry_run=dry_run)
 
         if file is None:
             row = stock_input.single_row(warehouse, sku, quantity)
             stock_input.check_warehouses(cli, runtime, [row])
-            return report(cli, f"{sku} at {warehouse}", adjust_row(row), dry_run=dry_run)
+            return report(cli, request(row), adjust_row(row), dry_run=dry_run)
         table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
         rows = stock_input.merge_rows(stock_input.read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
         stock_input.check_warehouses(cli, runtime, rows)
-        return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
+        return execute_rows(
+            cli, rows, adjust_row, operation=AdjustStock.operation, summary="SKUs adjusted", dry_run=dry_run
+        )
 
 
 @command(app, "show", data=True)

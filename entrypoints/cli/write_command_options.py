@@ -11,10 +11,12 @@ from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.result_sentences import applied_sentence
 
 if TYPE_CHECKING:
     from orderwright.application.commands.command import OrderCommand
     from orderwright.application.commands.result import CommandResult
+    from orderwright.application.commands.stock_command import StockCommand
 
 Note = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
 Key = Annotated[
@@ -58,35 +60,33 @@ def execute(cli: Cli, command: "OrderCommand", *, key: str, dry_run: bool) -> in
     """Run a command, print its result and return the exit code."""
     with cli.runtime() as runtime:
         result = runtime.handler(dry_run=dry_run).execute(command, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, command.order_id, result, dry_run=dry_run)
+    return report(cli, command, result, dry_run=dry_run)
 
 
-def report(cli: Cli, subject: str, result: "CommandResult", *, dry_run: bool, duplicate: str = "") -> int:
+def report(
+    cli: Cli, command: "OrderCommand | StockCommand", result: "CommandResult", *, dry_run: bool, duplicate: str = ""
+) -> int:
     """Print a result and return the exit code."""
-    if result.effect.parcel:
-        subject += f" parcel {result.effect.parcel}"
-    if result.effect.return_number:
-        subject += f" return {result.effect.return_number}"
-    if result.effect.refund_number:
-        subject += f": refund {result.effect.refund_number}"
-    cli.echo(f"{'dry run: ' if dry_run else ''}{subject}: {describe(result, duplicate)}")
+    from orderwright.application.commands.command import OrderCommand
+
+    subject = command.order_id if isinstance(command, OrderCommand) else f"{command.sku} at {command.warehouse}"
+    text = describe(command.operation, result, dry_run=dry_run, duplicate=duplicate)
+    cli.echo(f"{'dry run: ' if dry_run else ''}{subject}: {text}")
     return REFUSED if result.status == "too_late" else OK
 
 
-def describe(result: "CommandResult", duplicate: str = "") -> str:
+def describe(operation: str, result: "CommandResult", *, dry_run: bool, duplicate: str = "") -> str:
     """Describe a result on one line. `duplicate` replaces the default text for a repeated key."""
-    events = ", ".join(dict.fromkeys(result.events))
     unchanged = "nothing changed" if result.notice else "nothing to do"
     match result.status:
         case "too_late":
-            reason = result.refusal or "everything has already shipped"
-            return f"too late, {reason}" + (f" ({events})" if events else "")
+            return f"too late, {result.refusal or 'everything has already shipped'}"
         case "duplicate":
             text = duplicate or f"already done with this key, {unchanged}"
         case "no_change":
             text = unchanged
         case _:
-            text = f"{events} ({result.effect})" if str(result.effect) else events
+            text = applied_sentence(operation, result, dry_run=dry_run)
     if result.effect.unbilled:
         text += "; decide what happens to the unpaid goods (orderwright attention list)"
     if result.effect.owed:

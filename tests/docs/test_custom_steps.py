@@ -122,7 +122,7 @@ def test_the_guides_commands_end_the_waits(pipeline, run_cli, capsys, monkeypatc
     pipeline.run_until_idle()
     assert "Waiting for the step approval." in run_cli("orders", "show", "WEB-1001")
     listed, completed = (run_cli(*shlex.split(line)[1:]) for line in GUIDE.blocks("sh")[0].splitlines())
-    assert ("approval" in listed, "CustomStepSignaled" in completed) == (True, True)
+    assert ("approval" in listed, "the outcome of the step was recorded" in completed) == (True, True)
     pipeline.run_until_idle()
     assert "WEB-1001+1:step:engraving:1 ['For Charles']" in capsys.readouterr().out
     assert "step:engraving" in run_cli("breakers", "list")

@@ -39,7 +39,7 @@ def test_partial_cancellation_charges_exactly_the_remaining_units(
     assert "there is no line 3" in program.call("orders", "cancel", "A-1", "--line", "3:1").err
     assert program.call("orders", "cancel", "A-1", "--line", "tea").code == 2
     requested = program.call("orders", "cancel", "A-1", "--line", "1:1", "--line", "2:1", "--reason", "customer")
-    assert "CancellationRequested (1 x " in requested.err
+    assert "the cancellation was requested (1 x " in requested.err
     with program.running("worker", "--gateway-url", simulator.url):
         await_that(lambda: order(program)["units_cancelled"] == 2)
         result = program.call("orders", "cancel", "A-1", "--line", "1:1", "--wait")

@@ -153,7 +153,8 @@ def test_every_entry_point_appends_the_same_events_once_and_is_audited(shop, dat
 
     preview, printed = desk.execute(command, key=KEY, dry_run=True), cli(f"{arguments} --dry-run")
     assert (preview.status, str(preview.effect)) == ("applied", effect)
-    assert (printed.exit_code, effect in printed.stderr) == (0, True)
+    assert (printed.exit_code, effect in printed.stderr, " would be " in printed.stderr) == (0, True, True)
+    assert [name for name in preview.events if name in printed.stderr] == []
     assert stored(shop) == before
 
     assert desk.execute(command, key=KEY) == preview
@@ -173,7 +174,7 @@ def test_every_entry_point_appends_the_same_events_once_and_is_audited(shop, dat
 def test_the_cli_keeps_a_second_hold_and_says_which_holds_remain(shop, cli):
     shop.place("o1")
     for options in ("--note legal", "--note address", "--name export --until 2100-01-01"):
-        assert "HoldPlaced" in cli(f"orders hold o1 {options}").stderr
+        assert "o1: the order was put on hold" in cli(f"orders hold o1 {options}").stderr
     assert re.search(r"HOLDS.*OTHER-2.*export.*2100-01-01", cli("orders show o1").stdout, re.DOTALL)
     assert "still on hold: OTHER-2, export" in cli("orders release o1").stderr
     assert "still on hold: OTHER-2\n" in cli("orders release o1 --name export").stderr

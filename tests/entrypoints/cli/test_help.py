@@ -6,15 +6,19 @@ import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from importlib.metadata import version
+from pathlib import Path
 from typing import Any
 
 import pytest
 import typer.main
 from typer.testing import CliRunner
 
+from orderwright import commands
 from orderwright.application.dead_letters.filters import parse_filter
 from orderwright.entrypoints.cli import dlq_inspection
-from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.cli.help_classes import HINTS
+from orderwright.entrypoints.cli.registry import PANELS, app
+from orderwright.entrypoints.cli.result_sentences import SENTENCES
 
 GROUPS = {
     "steps": {"list", "complete", "skip", "retry"},
@@ -105,6 +109,7 @@ def test_help_lists_usage_and_subcommands(path: tuple[str, ...], monkeypatch: py
     assert result.exit_code == 0
     assert result.exception is None
     assert "Usage:" in result.output
+    assert "<bool>" not in result.output
     for child in ALL_PATHS:
         if child[:-1] == path and child:
             assert child[-1] in result.output
@@ -132,6 +137,28 @@ def test_help_avoids_slow_imports() -> None:
 
 def test_an_unknown_command_is_a_usage_error() -> None:
     assert CliRunner().invoke(app, ["ordres"]).exit_code == 2
+
+
+def test_help_starts_with_the_everyday_commands() -> None:
+    output = CliRunner().invoke(app, ["--help"], env={"COLUMNS": "200", "TERM": "dumb"}).output
+    listed = re.findall(r"^│ ([a-z][a-z-]*) ", output, re.MULTILINE)
+    assert listed[:4] == ["demo", "dev", "submit", "orders"]
+    assert listed == [name for names in PANELS.values() for name in names]
+
+
+@pytest.mark.parametrize("path", HINTS, ids=" ".join)
+def test_a_command_in_the_wrong_group_points_to_an_existing_command(path: tuple[str, str]) -> None:
+    result = CliRunner().invoke(app, [*path, "A-1", "--all"], env={"COLUMNS": "200", "TERM": "dumb"})
+    [suggested] = re.findall(r"`orderwright ([a-z ]+)", " ".join(result.output.replace("│", "").split()))
+    assert (result.exit_code, tuple(suggested.split()) in ALL_PATHS, path in ALL_PATHS) == (2, True, False)
+
+
+def test_every_command_that_the_cli_reports_has_a_sentence() -> None:
+    source = "".join(path.read_text() for path in Path(dlq_inspection.__file__).parent.glob("*.py"))
+    used = [getattr(commands, name) for name in commands.__all__ if re.search(rf"\b{name}\b", source)]
+    operations = {kind.operation for kind in used if hasattr(kind, "operation")}
+    # `stock count` prints its own result, and `SyncPayment` is not public.
+    assert operations - {"count"} == SENTENCES.keys() - {"sync"}
 
 
 def test_completion_can_be_installed() -> None:

@@ -108,7 +108,11 @@ def test_event_data_decodes_ids_but_not_free_text(shop: PostgresShop, database: 
 
 def test_show_explains_what_the_order_is_waiting_for(shop: PostgresShop, database: str) -> None:
     shop.place("A-1")
-    assert "Queued: the next free worker will assess the fraud risk." in call(database, "show", "A-1").stderr
+    status, summary, *_ = (line.split(maxsplit=1) for line in call(database, "show", "A-1").stdout.splitlines())
+    assert (status, summary) == (
+        ["status", "placed"],
+        ["summary", "Queued: the next free worker will assess the fraud risk."],
+    )
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
     assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
     result = json.loads(call(database, "show", "A-1", "--json").stdout)
