@@ -7,7 +7,7 @@ receives an order only if the application commits that transaction.
 import json
 import re
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import psycopg
@@ -45,28 +45,28 @@ WHERE order_id = %(order_id)s ORDER BY id DESC LIMIT 1"""
 
 def create_table(connection: object) -> None:
     for statement in SCHEMA:
-        _execute(connection, statement, {})
-
-
-def insert(connection: object, order_id: str, document: bytes) -> None:
-    _execute(connection, _INSERT, _row(order_id, document))
-
-
-async def insert_async(connection: Any, order_id: str, document: bytes) -> None:  # noqa: ANN401 - optional libraries
-    if isinstance(connection, psycopg.AsyncConnection):
-        async with psycopg.AsyncCursor(connection) as cursor:
-            await cursor.execute(_INSERT, _row(order_id, document))
-    elif _is_instance(connection, "sqlalchemy.ext.asyncio", "AsyncSession", "AsyncConnection"):
-        await connection.run_sync(insert, order_id, document)
-    else:
-        raise TypeError(
-            f"submit_async cannot use this {type(connection).__name__}: pass a psycopg AsyncConnection, or a "
-            "SQLAlchemy AsyncSession or AsyncConnection"
+        _execute(
+            connection, statement, {}, "pass create_table to SQLAlchemy's run_sync, or open a synchronous connection"
         )
 
 
+def insert(connection: object, order_id: str, document: bytes) -> None:
+    _execute(connection, _INSERT, _row(order_id, document), "call submit_async")
+
+
+async def insert_async(connection: object, order_id: str, document: bytes) -> None:
+    await _execute_async(connection, _INSERT, _row(order_id, document), "submit")
+
+
 def latest_status(connection: object, order_id: str) -> OutboxStatus | None:
-    row = _execute(connection, _STATUS, {"order_id": order_id})
+    return _status(_execute(connection, _STATUS, {"order_id": order_id}, "call status_async"))
+
+
+async def latest_status_async(connection: object, order_id: str) -> OutboxStatus | None:
+    return _status(await _execute_async(connection, _STATUS, {"order_id": order_id}, "status"))
+
+
+def _status(row: Sequence[Any] | None) -> OutboxStatus | None:
     if row is None:
         return None
     state, errors, dead_letter_id = row
@@ -79,7 +79,26 @@ def _row(order_id: str, document: bytes) -> dict[str, object]:
     return {"order_id": order_id, "document": document, "traceparent": current_traceparent() or None}
 
 
-def _execute(connection: Any, statement: str, parameters: Mapping[str, object]) -> Any:  # noqa: ANN401 - as above
+async def _execute_async(
+    connection: Any,  # noqa: ANN401 - optional libraries
+    statement: str,
+    parameters: Mapping[str, object],
+    sync_name: str,
+) -> Sequence[Any] | None:
+    if isinstance(connection, psycopg.AsyncConnection):
+        async with psycopg.AsyncCursor(connection, row_factory=tuple_row) as cursor:
+            await cursor.execute(statement, parameters)
+            return await cursor.fetchone() if cursor.description else None
+    if _is_instance(connection, "sqlalchemy.ext.asyncio", "AsyncSession", "AsyncConnection"):
+        row: Sequence[Any] | None = await connection.run_sync(_execute, statement, parameters, "")
+        return row
+    raise TypeError(
+        f"{sync_name}_async cannot use this {type(connection).__name__}: pass a psycopg AsyncConnection, or a "
+        f"SQLAlchemy AsyncSession or AsyncConnection; with a synchronous connection, call {sync_name}"
+    )
+
+
+def _execute(connection: Any, statement: str, parameters: Mapping[str, object], async_advice: str) -> Any:  # noqa: ANN401
     """Execute the statement and return its first row, if any.
 
     Only known connection types are accepted. With a pool, an engine or an async connection, the statement could run
@@ -100,7 +119,7 @@ def _execute(connection: Any, statement: str, parameters: Mapping[str, object]) 
     else:
         raise TypeError(
             f"the outbox cannot use this {type(connection).__name__}: pass a psycopg 3 Connection, "
-            "django.db.connection, or a SQLAlchemy Session or Connection; in async code, call submit_async"
+            f"django.db.connection, or a SQLAlchemy Session or Connection; in async code, {async_advice}"
         )
     with cursor:
         cursor.execute(statement, parameters)

@@ -7,18 +7,17 @@
 These functions read no settings and use only the connection that you pass. They never commit or roll back.
 """
 
-from collections.abc import Mapping
-from typing import Any
 from unicodedata import normalize
 
 from orderwright.application.intake.outbox_interface import OutboxStatus
-from orderwright.application.submission import encode_order, parse_order
+from orderwright.application.submission import parse_order
+from orderwright.application.submission.input_types import Document, to_json
 from orderwright.entrypoints.bootstrap import outbox_writer
 
-__all__ = ["OutboxStatus", "create_table", "status", "submit", "submit_async"]
+__all__ = ["OutboxStatus", "create_table", "status", "status_async", "submit", "submit_async"]
 
 
-def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
+def submit(connection: object, order: Document) -> str:
     """Validate an order and write it to the outbox table. Orderwright processes it if your transaction commits.
 
     With Django, call this inside `transaction.atomic()`; with several databases, pass `connections[alias]`. On an
@@ -43,7 +42,7 @@ def submit(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
     return order_id
 
 
-async def submit_async(connection: object, order: Mapping[str, Any] | bytes | str) -> str:
+async def submit_async(connection: object, order: Document) -> str:
     """Like `submit`, for a psycopg `AsyncConnection`, or a SQLAlchemy `AsyncSession` or `AsyncConnection`."""
     order_id, document = _validate(order)
     await outbox_writer.insert_async(connection, order_id, document)
@@ -58,6 +57,11 @@ def status(connection: object, order_id: str) -> OutboxStatus | None:
     return outbox_writer.latest_status(connection, normalize("NFC", str(order_id)))
 
 
+async def status_async(connection: object, order_id: str) -> OutboxStatus | None:
+    """Like `status`, for a psycopg `AsyncConnection`, or a SQLAlchemy `AsyncSession` or `AsyncConnection`."""
+    return await outbox_writer.latest_status_async(connection, normalize("NFC", str(order_id)))
+
+
 def create_table(connection: object) -> None:
     """Create the table `orderwright_outbox` unless it exists. Call this from a migration of your application.
 
@@ -67,9 +71,6 @@ def create_table(connection: object) -> None:
     outbox_writer.create_table(connection)
 
 
-def _validate(order: Mapping[str, Any] | bytes | str) -> tuple[str, bytes]:
-    if isinstance(order, Mapping):
-        order = encode_order(order)
-    elif isinstance(order, str):
-        order = order.encode(errors="surrogatepass")
-    return normalize("NFC", parse_order(order).order_id), order
+def _validate(order: Document) -> tuple[str, bytes]:
+    document = to_json(order)
+    return normalize("NFC", parse_order(document).order_id), document

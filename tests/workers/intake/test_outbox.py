@@ -263,6 +263,12 @@ def test_async_psycopg_and_sqlalchemy_submit_in_their_transaction(connection, em
                 await target.rollback()
                 await outbox.submit_async(target, order_line(number))
                 await target.commit()
+                with pytest.raises(TypeError, match="call status_async"):
+                    outbox.status(target, "A-9")
+                assert await outbox.status_async(target, "A-9") is None
+                assert await outbox.status_async(target, f"A-{number}") == outbox.OutboxStatus(state="pending")
+        with pytest.raises(TypeError, match="with a synchronous connection, call status"):
+            await outbox.status_async(connection, "A-0")
 
     asyncio.run(submit())
     assert [row[0] for row in rows(connection)] == ["A-0", "A-1"]

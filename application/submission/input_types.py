@@ -1,0 +1,158 @@
+"""Static types for an order that a program passes as a dictionary.
+
+A dictionary literal must match `OrderInput`, so that a type checker reports a misspelled field. A variable of a type
+such as `dict[str, Any]` must also be accepted, but a union with `Mapping[str, Any]` would accept every literal too.
+`_OrderVariable` and `_PartVariable` are therefore types that such variables satisfy and literals do not. mypy and
+pyright infer literals differently, so some members apply to only one of them. `tests/docs/test_type_checks.py` checks both.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import date
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    ClassVar,
+    Literal,
+    NotRequired,
+    Protocol,
+    Required,
+    TypeAlias,
+    TypedDict,
+    cast,
+)
+from uuid import UUID
+
+from orderwright.application.submission.parse import encode_order
+
+MYPY = False  # mypy treats this name as true
+
+if TYPE_CHECKING:
+
+    class CheckTheFieldsOfOrderInput:
+        """No value has this type. Its name appears in the type checker's error message."""
+
+    class _OrderDict(Protocol):
+        """Matches `dict[str, Any]` and `dict[str, object]`. A literal's numbers and lists do not fit `value`."""
+
+        def __setitem__(self, key: str, value: CheckTheFieldsOfOrderInput | str, /) -> None: ...
+
+    class _OwnTypedDict(Protocol):
+        """`Any` here and below keeps mypy from dropping `OrderInput` or `LineInput` when it simplifies a union."""
+
+        __required_keys__: ClassVar[Any]
+
+    class _PartDict(Protocol):
+        """Matches a dictionary variable. In mypy a literal does not fit `key`, and in pyright not `default`."""
+
+        def __setitem__(self, key: Literal["check the fields of OrderInput"], value: Any, /) -> None: ...  # noqa: ANN401
+
+        if not MYPY:
+
+            def setdefault(self, key: str, default: CheckTheFieldsOfOrderInput, /) -> object: ...
+
+    if MYPY:
+
+        class _OtherMapping(Protocol):
+            """mypy regards `Mapping` as hashable, unlike `dict`."""
+
+            def __hash__(self) -> int: ...
+            def keys(self) -> Iterable[Any]: ...
+
+    else:
+
+        class _OtherMapping(Protocol):
+            """Matches `Mapping[str, Any]`, and an address of type `dict[str, str]`."""
+
+            def __getitem__(self, key: str, /) -> str: ...
+
+    _OrderVariable: TypeAlias = _OrderDict | _OtherMapping | _OwnTypedDict
+    _PartVariable: TypeAlias = _PartDict | _OtherMapping | _OwnTypedDict
+else:
+    _OrderVariable = _PartVariable = Mapping[str, Any]
+
+
+class LineInput(TypedDict, total=False):
+    sku: Required[str | UUID]
+    quantity: Required[int]
+    amount: Required[int]
+    name: str | None
+    tax: int | None
+    discount: int | None
+    weight_g: int | None
+    digital: bool | None
+    text: str | None
+    line_id: str | UUID | None
+
+
+class AddressInput(TypedDict):
+    name: str
+    street: str
+    city: str
+    country: str
+    region: NotRequired[str | None]
+    postal_code: NotRequired[str | None]
+    company: NotRequired[str | None]
+    street2: NotRequired[str | None]
+
+
+class PaymentInput(TypedDict):
+    token: str
+
+
+class FeeInput(TypedDict):
+    name: str
+    amount: int
+
+
+class SettledInput(TypedDict):
+    by: str
+    amount: int
+
+
+class OrderInput(TypedDict, total=False):
+    """The `TypedDict` of an order to submit, with the fields of the order schema.
+
+    Annotate a variable with it, so that a type checker verifies the fields.
+    """
+
+    order_id: Required[str | UUID]
+    customer_id: str | UUID | None
+    currency: Required[str]
+    lines: Required[Sequence[LineInput | _PartVariable]]
+    shipping: Required[int]
+    total: Required[int]
+    ship_to: AddressInput | _PartVariable | None
+    payment: PaymentInput | _PartVariable | None
+    shipping_policy: str | None
+    note: str | None
+    email: str | None
+    phone: str | None
+    bill_to: AddressInput | _PartVariable | None
+    language: str | None
+    tax: int | None
+    shipping_tax: int | None
+    discount: int | None
+    fees: Sequence[FeeInput | _PartVariable] | None
+    settled: Sequence[SettledInput | _PartVariable] | None
+    service: str | None
+    pickup_at: str | None
+    not_before: str | date | None
+    gift_message: str | None
+    ordered_at: str | date | None
+    shop: str | None
+    shop_order_id: str | UUID | None
+    shop_order_number: str | None
+    channel: str | None
+    tags: Sequence[str] | None
+    fields: Mapping[str, str | None] | None
+
+
+Document: TypeAlias = OrderInput | _OrderVariable | bytes | str
+"""An order as a mapping, or as JSON text or bytes."""
+
+
+def to_json(order: Document) -> bytes:
+    """Return the order as JSON, without validating it. Raises `Refusal` if a value is not serializable."""
+    if isinstance(order, Mapping):
+        return encode_order(order)
+    return order.encode(errors="surrogatepass") if isinstance(order, str) else bytes(cast("bytes", order))
