@@ -2,11 +2,13 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from orderwright.application.api.order_response import TrackingUrl
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.intake.accept import Intake
 from orderwright.application.ports.bundles import BundleStore
@@ -36,6 +38,9 @@ class Backend:
     """The IDs of the warehouses that can ship. Empty if this process does not know them."""
     untracked_skus: Mapping[str, Collection[str]]
     """The SKUs of each warehouse whose stock is not tracked."""
+    now: Callable[[], datetime]
+    return_window: timedelta
+    customer_links: Callable[[], CustomerLinks | None]
     open_feed: Callable[[], EventFeed]
     keys: Callable[[], KeyStore]
     pseudonyms: Callable[[str], Sequence[str]]

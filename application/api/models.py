@@ -5,17 +5,50 @@ Responses contain each ID exactly as the caller submitted it. Amounts are in min
 
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from typing import Generic, TypeVar
+from typing import Generic, Literal, TypeAlias, TypeVar
 
 from orderwright.application.custom_steps.queries import OrderStep
 from orderwright.application.customer import Customer
+from orderwright.application.open_enum import OpenEnum
 from orderwright.application.returns.queries import ReturnEntry
+from orderwright.domain.order.events import Outcome
 from orderwright.domain.values import Units
 
 # Give every new field a default, so that a client can read the responses of an older server.
-# Order and parcel statuses are strings rather than enums, so that a newer server can add statuses.
+# Annotate a status with `OpenEnum`, so that a newer server can add values.
 
 T = TypeVar("T")
+
+OrderStatus: TypeAlias = Literal[
+    "placed",
+    "approved",
+    "held",
+    "authorized",
+    "planned",
+    "labelled",
+    "backordered",
+    "shipped",
+    "delivered",
+    "cancelling",
+    "cancelled",
+    "closed",
+]
+PaymentStatus: TypeAlias = Literal[
+    "none",
+    "authorized",
+    "partially_paid",
+    "paid",
+    "partially_refunded",
+    "refunded",
+    "voided",
+    "overcharged",
+    "unpaid",
+    "written_off",
+]
+FulfillmentStatus: TypeAlias = Literal["unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled"]
+ParcelStatus: TypeAlias = Literal[
+    "planned", "labelled", "picking", "ready_for_pickup", "shipped", "delivered", "lost", "returned", "cancelled"
+]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,6 +70,8 @@ class ComponentLine:
     name: str
     quantity: int
     amount: int
+    returnable: int = 0
+    """The units that can be returned now, including those in the line's returnable bundles."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +94,10 @@ class OrderLine:
     """The contents of a bundle, as its recipe was when the order was accepted."""
     expected_on: date | None = None
     """The day on which the line's backordered units are expected in stock, if deliveries cover them all."""
+    returnable: int = 0
+    """The units that `CreateReturn` accepts now: shipped, in no other return, and within the return window."""
+    return_deadline: datetime | None = None
+    """When the return window of the first of these units ends. None if there are none, or none is delivered yet."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,9 +106,7 @@ class Parcel:
 
     order_id: str
     number: int
-    status: str
-    """`planned`, `labelled`, `picking`, `ready_for_pickup`, `shipped`, `delivered`, `lost`, `returned` or
-    `cancelled`."""
+    status: OpenEnum[ParcelStatus]
     warehouse: str
     lines: tuple[Units, ...]
     carrier: str | None
@@ -77,9 +114,9 @@ class Parcel:
     tracking_url: str | None
     shipped_at: datetime | None
     pickup: bool = False
+    """True if the customer collects the parcel at `warehouse`. After collection, its status is `delivered`."""
     ordered_lines: tuple[Units, ...] = ()
     """The same goods as `lines`, but with bundles instead of their components."""
-    """True if the customer collects the parcel at `warehouse`. After collection, its status is `delivered`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -101,8 +138,7 @@ class OrderEdit:
     """An edit of an order, and its outcome."""
 
     number: int
-    status: str
-    """`pending`, `applied` or `refused`."""
+    status: OpenEnum[Literal["pending", "applied", "refused"]]
     reason: str | None
     """Why the edit was refused: `too_late`, `payment_failed`, `payment_changed`, or `lost` in a database restore."""
     removed: tuple[Units, ...]
@@ -115,15 +151,12 @@ class Order:
     """The current state of an order. Amounts are in minor units of `currency`."""
 
     order_id: str
-    status: str
-    """The stage of the units that are furthest behind: `placed`, `approved`, `held`, `authorized`, `planned`,
-    `labelled`, `backordered`, `shipped`, `delivered`, `cancelling`, `cancelled` or `closed`."""
-    payment_status: str
-    """For example `none`, `authorized`, `paid`, `partially_refunded`, `refunded` or `voided`."""
-    fulfillment_status: str
-    """`unfulfilled`, `backordered`, `partial`, `fulfilled`, `delivered` or `cancelled`."""
-    outcome: str | None
-    """`delivered`, `partially_delivered`, `undelivered` or `cancelled`. None while the order is open."""
+    status: OpenEnum[OrderStatus]
+    """The stage of the units that are furthest behind."""
+    payment_status: OpenEnum[PaymentStatus]
+    fulfillment_status: OpenEnum[FulfillmentStatus]
+    outcome: OpenEnum[Outcome] | None
+    """None while the order is open."""
     holds: tuple[str, ...]
     """The distinct reasons of `hold_details`."""
     cancel_reason: str | None
@@ -157,6 +190,10 @@ class Order:
     """Grows when the goods or the address change or a parcel leaves. Pass it to `EditOrder` to detect a conflict."""
     expected_on: date | None = None
     """The day on which all backordered units are expected in stock. It can change while `position` stays the same."""
+    return_deadline: datetime | None = None
+    """The earliest `return_deadline` of the lines. Like `returnable`, it changes with time and not with `position`."""
+    status_url: str | None = field(default=None, repr=False)
+    """The signed link to the customer's page. None unless `customer` is set and the page is configured."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -213,8 +250,8 @@ class DeadLetter:
     """A job or message that failed permanently. A job has an `order_id` and a `step`; a message has a `queue`."""
 
     id: int
-    state: str
-    """`open`, `retried`, `discarded`, `edited`, `concluded` (resolved by an operator) or `obsolete`."""
+    state: OpenEnum[Literal["open", "retried", "discarded", "edited", "concluded", "obsolete"]]
+    """`concluded` means that an operator resolved it."""
     order_id: str | None
     step: str | None
     queue: str | None

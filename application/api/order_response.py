@@ -1,9 +1,23 @@
 """Build the API response for an order from the order's events."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, cast
 
-from orderwright.application.api.models import ComponentLine, Hold, Order, OrderEdit, OrderLine, Parcel
+from orderwright.application.api.models import (
+    ComponentLine,
+    FulfillmentStatus,
+    Hold,
+    Order,
+    OrderEdit,
+    OrderLine,
+    OrderStatus,
+    Parcel,
+    ParcelStatus,
+    PaymentStatus,
+)
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
@@ -19,9 +33,13 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.edits import revision
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.promise_dates import Promise
+from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.values import Units, by_line
+
+if TYPE_CHECKING:
+    from orderwright.domain.order.events import Outcome
 
 TrackingUrl = Callable[[str, str], str]
 """Returns the link for a carrier and a tracking number, or an empty string."""
@@ -32,24 +50,37 @@ ORDER_STATUSES = {stage: stage for stage in STAGES} | {"handed_over": "shipped"}
 _PARCEL_STATUSES = {"handed_over": "shipped", "sent_anyway": "shipped", "stood_down": "cancelled"}
 
 
+@dataclass(frozen=True, slots=True)
+class Returnable:
+    """The units that can be returned now, and their deadlines, by the line numbers of products."""
+
+    units: Counter[int] = field(default_factory=Counter)
+    deadlines: Mapping[int, datetime] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, view: OrderView, window: timedelta, now: datetime) -> "Returnable":
+        return cls(eligibility.units_within_window(view, window, now), eligibility.return_deadlines(view, window, now))
+
+
 def build_order(
     events: Sequence[RecordedEvent],
     tracking_url: TrackingUrl,
     keys: Decryptor | None = None,
     view: OrderView | None = None,
     promise: Promise | None = None,
+    returnable: Returnable | None = None,
 ) -> Order:
     """Return the order after `events`, whose `view` the caller may already have. Personal data needs `keys`."""
     summary = fold_order(events)
     view, promise = view or view_of(summary.order_id, events), promise or Promise()
-    placed = require_placed(view)
+    placed, returnable = require_placed(view), returnable or Returnable()
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
         order_id=decode_id(summary.order_id),
-        status=ORDER_STATUSES[summary.stage],
-        payment_status=summary.payment,
-        fulfillment_status=summary.fulfillment,
-        outcome=summary.outcome,
+        status=cast("OrderStatus", ORDER_STATUSES[summary.stage]),
+        payment_status=cast("PaymentStatus", summary.payment),
+        fulfillment_status=cast("FulfillmentStatus", summary.fulfillment),
+        outcome=cast("Outcome | None", summary.outcome),
         holds=tuple(dict.fromkeys(summary.holds)),
         cancel_reason=summary.cancel_reason,
         currency=summary.currency,
@@ -57,7 +88,7 @@ def build_order(
         shipping=placed.shipping.amount,
         captured=balance(view).received,
         refunded=summary.refunded,
-        lines=_lines(view, promise),
+        lines=_lines(view, promise, returnable),
         parcels=tuple(_parcel(view, row, tracking_url) for row in summary.parcel_details if row["warehouse"]),
         returns=tuple(return_entry(view, number) for number in view.returns.by_number),
         replacement_for=decode_id(view.returns.link.order_id) if view.returns.link else None,
@@ -81,6 +112,7 @@ def build_order(
         ),
         tags=placed.tags,
         expected_on=promise.expected_on,
+        return_deadline=min(returnable.deadlines.values(), default=None),
     )
 
 
@@ -98,13 +130,19 @@ def _edit(view: OrderView, edit: Edit) -> OrderEdit:
     )
 
 
-def _lines(view: OrderView, promise: Promise) -> tuple[OrderLine, ...]:
+def _lines(view: OrderView, promise: Promise, returnable: Returnable) -> tuple[OrderLine, ...]:
     placed = require_placed(view)
     left = [units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units]
     waiting = [backorder.units for backorder in view.order.backorders]
     shipped, cancelled, backordered = (
         by_line(as_ordered(placed.bundles, u)) for u in (left, view.order.cancelled, waiting)
     )
+    can_return = by_line(as_ordered(placed.bundles, eligibility.units_of(view, returnable.units)))
+    deadlines: dict[int, datetime] = {}
+    for line in placed.lines:
+        if end := returnable.deadlines.get(line.number):
+            number = line.bundle or line.number
+            deadlines[number] = min(end, deadlines.get(number, end))
     components: dict[int, list[ComponentLine]] = {}
     for part in (line for line in placed.lines if line.bundle):
         components.setdefault(part.bundle, []).append(
@@ -114,6 +152,7 @@ def _lines(view: OrderView, promise: Promise) -> tuple[OrderLine, ...]:
                 name=part.name,
                 quantity=part.quantity,
                 amount=part.amount - part.share,
+                returnable=returnable.units[part.number],
             )
         )
     return tuple(
@@ -129,6 +168,8 @@ def _lines(view: OrderView, promise: Promise) -> tuple[OrderLine, ...]:
             backordered=backordered[line.number],
             components=tuple(components.get(line.number, ())),
             expected_on=promise.lines.get(line.number),
+            returnable=can_return[line.number],
+            return_deadline=deadlines.get(line.number),
         )
         for line in placed.ordered_lines()
     )
@@ -143,7 +184,7 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
     return Parcel(
         order_id=decode_id(view.order_id),
         number=row["number"],
-        status=status,
+        status=cast("ParcelStatus", status),
         warehouse=row["warehouse"],
         lines=_decoded(parcel.units),
         carrier=carrier or None,

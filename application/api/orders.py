@@ -5,17 +5,19 @@ List operations find the matching order IDs in a read model, then load each orde
 
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Annotated, Literal
+from functools import cache
+from typing import Annotated
 
 from msgspec import Meta
 
 from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import Order, Page
+from orderwright.application.api.models import FulfillmentStatus, Order, OrderStatus, Page, PaymentStatus
 from orderwright.application.api.operation import Id, Number, Operation, stored_id
-from orderwright.application.api.order_response import ORDER_STATUSES, build_order
+from orderwright.application.api.order_response import ORDER_STATUSES, Returnable, build_order
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.edit_order import EditOrder
@@ -30,21 +32,15 @@ from orderwright.application.commands.payments import (
 )
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
 from orderwright.domain.errors import NotFound
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.returns.eligibility import shipped_parcels
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.streams import order_id_of
 
 _STAGES = {status: stage for stage, status in ORDER_STATUSES.items()}
-
-if TYPE_CHECKING:
-    OrderStatus = str
-    PaymentStatus = str
-    FulfillmentStatus = str
-else:
-    OrderStatus, PaymentStatus, FulfillmentStatus = Literal[*_STAGES], Literal[PAYMENTS], Literal[FULFILLMENTS]
 
 CustomerId = Annotated[str, Meta(min_length=1, max_length=254, pattern=r"^[^\x00]+$")]
 Time = Annotated[datetime, Meta(tz=True)]
@@ -108,10 +104,14 @@ def load_orders(context: Context, ids: Sequence[str], *, personal_data: bool) ->
         keys.fetch(history[0].event.person.owner for history in events.values())
         backend.log_data_access(context.actor, [f"order {decode_id(name)}" for name in events])
     views = [view_of(name, events[name]) for name in ids if name in events]
-    return {
-        view.order_id: build_order(events[view.order_id], backend.tracking_url, keys, view, promise)
-        for view, promise in zip(views, backend.promises.of_orders(views), strict=True)
-    }
+    orders, now = {}, cache(backend.now)
+    for view, promise in zip(views, backend.promises.of_orders(views), strict=True):
+        returnable = Returnable.of(view, backend.return_window, now()) if shipped_parcels(view) else None
+        order = build_order(events[view.order_id], backend.tracking_url, keys, view, promise, returnable)
+        if order.customer and (links := backend.customer_links()):
+            order = replace(order, status_url=links.url(view.order_id, require_placed(view).person.owner))
+        orders[view.order_id] = order
+    return orders
 
 
 QUERIES = (

@@ -9,8 +9,10 @@ from typing import Any
 import msgspec
 
 from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.open_enum import OpenEnum
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import EventReader
+from orderwright.domain.custom_steps.state import Status
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import progress
@@ -30,8 +32,7 @@ class OrderStep:
     name: str
     before: str
     parcel: int | None
-    status: str
-    """`planned`, `running`, `waiting`, `done`, `skipped`, `refused`, `timed_out`, `undoing` or `cancelled`."""
+    status: OpenEnum[Status]
     key: str | None
     """The idempotency key that the step's code received. None until the step starts."""
     started_at: datetime | None

@@ -1,14 +1,15 @@
 """The customer, the shop and the reports see the bundle. The warehouse, customs, rules and steps see its components."""
 
-from datetime import UTC, date
+from datetime import UTC, date, timedelta
 
 import msgspec
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.api.order_response import build_order
+from orderwright.application.api.order_response import Returnable, build_order
 from orderwright.application.business_rules import _rule_order
 from orderwright.application.custom_steps.step_order import step_order
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.outgoing_webhooks.events.base import payload_lines
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.returns import return_rows
@@ -53,6 +54,15 @@ def test_a_return_counts_a_bundle_once_all_of_it_has_arrived(shop):
     assert lines() == [("set", 1, 0, 0), ("cup", 1, 1, 0)]
     shop.do(c.ReceiveReturn("o1", number=1, restock=False))
     assert lines() == [("set", 1, 0, 1), ("cup", 1, 1, 0)]
+
+
+def test_the_api_offers_only_complete_bundles_for_return(shop):
+    shop.ship()
+    shop.do(c.CreateReturn("o1", lines={4: 1}))
+    events = sorted(shop.store.read_orders(["o1"]), key=lambda row: row.position)
+    returnable = Returnable.of(view_of("o1", events), timedelta(days=30), shop.store.now())
+    bundle, cup = build_order(events, lambda *_: "", returnable=returnable).lines
+    assert (bundle.returnable, [part.returnable for part in bundle.components], cup.returnable) == (1, [2, 3], 1)
 
 
 def test_emails_name_the_bundle(shop):

@@ -11,6 +11,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from tests.domain.examples import eur
 from tests.payments.scenario import Scenario
 
@@ -64,6 +65,25 @@ def test_a_recent_parcel_does_not_reopen_the_window_of_an_older_one(stocked, ret
     stocked.do(c.CreateReturn("o1", lines={1: 1}))
     with pytest.raises(CommandRefused, match="has ended for order line 1"):
         stocked.do(c.CreateReturn("o1", lines={1: 1}))
+
+
+def test_the_deadline_of_a_line_is_that_of_its_oldest_unit_that_can_still_be_returned(stocked):
+    def state(now):
+        view = stocked.view("o1")
+        return dict(units_within_window(view, window, now)), return_deadlines(view, window, now)
+
+    window = timedelta(days=30)
+    stocked.submit()
+    stocked.ship(lines={1: 1})
+    stocked.store.clock.advance(timedelta(days=10))
+    stocked.ship(lines={1: 2})
+    stocked.ship(outcome=None)
+    first, second = (stocked.view("o1").fulfillments[number].delivered_at + window for number in (1, 2))
+    assert state(first) == ({1: 3, 2: 1}, {1: first})
+    assert state(first + timedelta.resolution) == ({1: 2, 2: 1}, {1: second})
+    assert state(second + timedelta.resolution) == ({2: 1}, {})
+    stocked.do(c.CreateReturn("o1", lines={1: 1}))
+    assert state(first) == ({1: 2, 2: 1}, {1: second})
 
 
 def test_an_approved_return_does_not_hide_that_its_parcel_is_lost(stocked):

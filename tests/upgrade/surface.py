@@ -226,7 +226,7 @@ def _referenced(value: object, schemas: dict[str, Any]) -> set[str]:
 
 def _webhooks() -> Entries:
     for kind in webhook_events.EVENT_TYPES:
-        yield f"webhook {kind.name}", list(_fields(webhook_events._payload(kind)))
+        yield f"webhook {kind.name}", list(_fields(webhook_events.payload_type(kind)))
 
 
 def _fields(annotation: Any, prefix: str = "") -> Iterator[str]:

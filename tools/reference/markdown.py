@@ -8,7 +8,7 @@ from enum import Enum
 from functools import cache
 from itertools import pairwise
 from types import ModuleType, NoneType, UnionType
-from typing import Literal, Union, get_args, get_origin
+from typing import Annotated, Literal, Union, get_args, get_origin
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -31,6 +31,10 @@ def type_name(annotation: object) -> str:
     """Format a type without module prefixes, identically on all supported Python versions."""
     if isinstance(annotation, list):  # the parameters of a Callable
         return f"[{', '.join(map(type_name, annotation))}]"
+    if get_origin(annotation) is Annotated:
+        kind, meta, *_ = get_args(annotation)
+        values = (getattr(meta, "extra_json_schema", None) or {}).get("enum")  # of an `OpenEnum`
+        annotation = Literal[*values] if values else kind
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin in (Union, UnionType):
         return " | ".join(map(type_name, arguments))

@@ -1,16 +1,14 @@
 """Generate the reference of outgoing webhook events from their payload classes."""
 
-from typing import get_args, get_type_hints
-
 from msgspec.structs import fields
 
 from orderwright.application.outgoing_webhooks.event_types import EVENT_TYPES
-from orderwright.application.outgoing_webhooks.events.base import EventType, Line
+from orderwright.application.outgoing_webhooks.events.base import Line, payload_type
 from tools.reference.markdown import prose, table, type_name
 
 
 def blocks() -> list[str]:
-    payloads = {kind: _payload(kind) for kind in EVENT_TYPES}
+    payloads = {kind: payload_type(kind) for kind in EVENT_TYPES}
     rows = [
         (f"`{kind.name}`", f"[{cls.__name__}](#{cls.__name__.lower()})", kind.description)
         for kind, cls in payloads.items()
@@ -20,8 +18,3 @@ def blocks() -> list[str]:
         columns = [(f"`{field.name}`", f"`{type_name(field.type).replace('None', 'null')}`") for field in fields(cls)]
         result += [f"### {cls.__name__}", table(("Field", "Type"), columns), prose(cls.__doc__)]
     return result
-
-
-def _payload(kind: EventType) -> type:
-    annotation = get_type_hints(kind.build)["return"]
-    return next(iter(get_args(annotation)), annotation)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, get_args, get_type_hints
 
 from msgspec import Struct
 
@@ -28,6 +28,13 @@ class EventType:
     description: str
     sources: tuple[type[Event], ...]
     build: Callable[[Envelope[Any], Any], Struct | None]
+
+
+def payload_type(kind: EventType) -> type[Struct]:
+    """Return the class of the message's `data`."""
+    annotation = get_type_hints(kind.build)["return"]
+    payload: type[Struct] = next(iter(get_args(annotation)), annotation)
+    return payload
 
 
 class Line(Struct, frozen=True, omit_defaults=True):

@@ -3,9 +3,11 @@
 from datetime import date
 
 from orderwright.application.feed.envelope import Envelope
+from orderwright.application.open_enum import OpenEnum
 from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
 from orderwright.domain import order
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.events import Outcome
 from orderwright.domain.process import OrderView
 from orderwright.domain.values import Units
 
@@ -74,10 +76,10 @@ class RefusedEdit(OrderPayload, frozen=True):
 
 
 class ClosedOrder(OrderPayload, frozen=True):
-    """`outcome` is `delivered`, `partially_delivered`, `undelivered` or `cancelled`."""
+    """The final outcome of an order."""
 
     order_id: str
-    outcome: str
+    outcome: OpenEnum[Outcome]
 
 
 def _accepted(envelope: Envelope[order.OrderPlaced], _view: OrderView) -> AcceptedOrder:

@@ -70,6 +70,20 @@ def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Co
     return returnable_units(view) & recent
 
 
+def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[int, datetime]:
+    """Return, by line, the last moment at which all of `units_within_window` can still be returned.
+
+    A line is absent if none of these units has been delivered, because their window has not started.
+    """
+    returnable, deadlines = units_within_window(view, window, now), dict[int, datetime]()
+    ends = {p.delivered_at + window for p in shipped_parcels(view).values() if p.delivered_at}
+    for end in sorted(end for end in ends if end >= now):
+        if len(deadlines) < len(returnable):
+            expired = returnable - units_within_window(view, window, end + timedelta.resolution)
+            deadlines = dict.fromkeys(expired, end) | deadlines
+    return deadlines
+
+
 def cancelled_replacement_units(view: OrderView) -> Counter[int]:
     """Return the cancelled units of a replacement order that were neither compensated nor shipped anyway."""
     if not view.returns.link:
