@@ -5,13 +5,23 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime
+from inspect import iscoroutinefunction
 from math import inf
-from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, Protocol, Self, TypeVar, cast
 
 from orderwright.application.api import bundles, events, orders, returns, shipping, stock, submission
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
-from orderwright.application.api.models import IncomingStock, Order, Page, Stock
+from orderwright.application.api.events import FeedEvent
+from orderwright.application.api.models import (
+    FulfillmentStatus,
+    IncomingStock,
+    Order,
+    OrderStatus,
+    Page,
+    PaymentStatus,
+    Stock,
+)
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
@@ -23,10 +33,11 @@ from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcom
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.application.shipping.batch_types import PrintBatch
 from orderwright.application.submission import Refusal
+from orderwright.application.submission.input_types import Document
 from orderwright.domain.errors import CommandRefused, Misconfigured, NotFound, StoreUnavailable, Transient
 from orderwright.domain.event import Event
+from orderwright.domain.returns import ReturnStatus
 from orderwright.entrypoints.client.order_batches import order_batches
-from orderwright.entrypoints.client.order_producer import Document
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -35,7 +46,10 @@ T = TypeVar("T")
 
 POLL_INTERVAL_S = 0.2
 
-_CONDITIONS: Mapping[str, Callable[[Order], bool]] = {
+ReturnStatusName = Literal["requested", "approved", "rejected", "cancelled", "received", "settled"]
+Milestone = Literal["placed", "authorized", "held", "shipped", "delivered", "cancelled", "closed"]
+
+_CONDITIONS: Mapping[Milestone, Callable[[Order], bool]] = {
     "placed": lambda _: True,
     "authorized": lambda order: order.payment_status not in {"none", "voided"},
     "held": lambda order: bool(order.holds),
@@ -91,6 +105,7 @@ class Client:
 
         On a database connection, the client needs the pipeline's `warehouses` setting. Without it, the client accepts
         and counts stock at any warehouse ID, including one that cannot ship, and restocks returns only at `MAIN`.
+        It also needs `return_window_days` for return deadlines, and the settings of the customer's page for `status_url`.
 
         Args:
             url: A `postgresql://` URL, or the `https://` or `http://` URL of the API. Defaults to the setting
@@ -158,7 +173,7 @@ class Client:
 
         Args:
             order_id: The shop's order ID.
-            personal_data: Include `customer`. The access is logged.
+            personal_data: Include `customer` and `status_url`. The access is logged.
 
         Returns:
             The order, including every change that was stored before the call.
@@ -172,9 +187,9 @@ class Client:
         self,
         *,
         customer_id: str | None = ...,  # type: ignore[assignment]
-        status: str | None = None,
-        payment_status: str | None = None,
-        fulfillment_status: str | None = None,
+        status: OrderStatus | None = None,
+        payment_status: PaymentStatus | None = None,
+        fulfillment_status: FulfillmentStatus | None = None,
         sku: str | None = None,
         placed_from: datetime | None = None,
         placed_before: datetime | None = None,
@@ -196,7 +211,7 @@ class Client:
             sku: A SKU that the order contains.
             placed_from: The earliest `Order.placed_at`, with a time zone. The shop's `ordered_at` is not used.
             placed_before: The exclusive end of that period.
-            personal_data: Include `customer`. The access is logged.
+            personal_data: Include `customer` and `status_url`. The access is logged.
             limit: The page size, up to 200.
             cursor: The `next_cursor` of the previous page.
 
@@ -222,7 +237,7 @@ class Client:
         )
 
     def list_returns(
-        self, *, status: str | None = None, limit: int = 50, cursor: str | None = None
+        self, *, status: ReturnStatus | ReturnStatusName | None = None, limit: int = 50, cursor: str | None = None
     ) -> Page[ReturnEntry]:
         """List the returns of all orders, latest status change first. For one order, read `Order.returns`.
 
@@ -362,7 +377,7 @@ class Client:
         )
 
     def wait_for(
-        self, order_id: str, until: str | Callable[[Order], object] = "closed", *, timeout: float | None = None
+        self, order_id: str, until: Milestone | Callable[[Order], object] = "closed", *, timeout: float | None = None
     ) -> Order:
         """Poll an order until it meets a condition. Keeps waiting during an outage or if the order does not exist yet.
 
@@ -380,28 +395,10 @@ class Client:
             CommandRefused: The order closed without meeting the named condition.
             TimeoutError: The timeout expired.
         """
-        is_met = _CONDITIONS.get(until) if isinstance(until, str) else until
-        if is_met is None:
-            raise CommandRefused(f"must be a function or one of {', '.join(_CONDITIONS)}", field="until")
-        deadline = time.monotonic() + (self._timeout if timeout is None else timeout)
-        while True:
-            try:
-                limit = min(self._timeout, max(1.0, deadline - time.monotonic()))
-                order = cast("Order", self._send("get_order", {"order_id": order_id}, "", limit))
-            except (NotFound, Transient) as error:
-                state = str(error)
-            else:
-                if is_met(order):
-                    return order
-                if order.outcome and isinstance(until, str):
-                    raise CommandRefused(
-                        f"stopped waiting: order {order_id} closed as {order.outcome}, so it can never reach the "
-                        f"state '{until}'"
-                    )
-                state = f"its status is {order.status}"
-            if (remaining := deadline - time.monotonic()) <= 0:
-                raise TimeoutError(f"timed out waiting for order {order_id}: {state}")
-            time.sleep(min(POLL_INTERVAL_S, remaining))
+        polls = self._poll_order(order_id, until, timeout)
+        while not isinstance(step := next(polls), Order):
+            time.sleep(step)
+        return step
 
     def events(
         self,
@@ -425,18 +422,11 @@ class Client:
         Raises:
             Transient: An outage interrupted the iteration. To resume, pass the last `position` as `after`.
         """
-        names = sorted(type_names([types] if isinstance(types, str) else types))
-        end, advanced_at = inf, time.monotonic()
-        while after < end and not (follow and self._closed):
-            page = self._call(events.list_events, after=after, types=names, order_id=order_id)
-            yield from (item.to_envelope() for item in page.items)
-            end = inf if follow else min(end, page.head)
-            if page.position > after:
-                after, advanced_at = page.position, time.monotonic()
-            elif after < end:
-                if not follow and time.monotonic() > advanced_at + self._timeout:
-                    raise StoreUnavailable(f"an open transaction is blocking the events after position {after}")
-                time.sleep(POLL_INTERVAL_S)
+        for step in self._poll_events(after, types, order_id, follow=follow):
+            if isinstance(step, tuple):
+                yield from (item.to_envelope() for item in step)
+            else:
+                time.sleep(step)
 
     def execute(self, command: Command, *, key: str = "", dry_run: bool = False) -> CommandResult:
         """Run a command, such as `CancelOrder` or `RefundOrder`.
@@ -487,6 +477,53 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _poll_order(
+        self, order_id: str, until: Milestone | Callable[[Order], object], timeout: float | None
+    ) -> Iterator[Order | float]:
+        """Yield the seconds to pause after each poll, and finally the order. `AsyncClient` pauses without a thread."""
+        is_met = _CONDITIONS.get(until) if isinstance(until, str) else until
+        if is_met is None or iscoroutinefunction(is_met):
+            raise CommandRefused(
+                f"must be a function or one of {', '.join(_CONDITIONS)}; it cannot be async", field="until"
+            )
+        deadline = time.monotonic() + (self._timeout if timeout is None else timeout)
+        while True:
+            try:
+                limit = min(self._timeout, max(1.0, deadline - time.monotonic()))
+                order = cast("Order", self._send("get_order", {"order_id": order_id}, "", limit))
+            except (NotFound, Transient) as error:
+                state = str(error)
+            else:
+                if is_met(order):
+                    yield order
+                    return
+                if order.outcome and isinstance(until, str):
+                    raise CommandRefused(
+                        f"stopped waiting: order {order_id} closed as {order.outcome}, so it can never reach the "
+                        f"state '{until}'"
+                    )
+                state = f"its status is {order.status}"
+            if (remaining := deadline - time.monotonic()) <= 0:
+                raise TimeoutError(f"timed out waiting for order {order_id}: {state}")
+            yield min(POLL_INTERVAL_S, remaining)
+
+    def _poll_events(
+        self, after: int, types: Iterable[type[Event] | str], order_id: str | None, *, follow: bool
+    ) -> Iterator[tuple[FeedEvent, ...] | float]:
+        """Yield pages of events, and the seconds to pause before the next poll."""
+        names = sorted(type_names([types] if isinstance(types, str) else types))
+        end, advanced_at = inf, time.monotonic()
+        while after < end and not (follow and self._closed):
+            page = self._call(events.list_events, after=after, types=names, order_id=order_id)
+            yield page.items
+            end = inf if follow else min(end, page.head)
+            if page.position > after:
+                after, advanced_at = page.position, time.monotonic()
+            elif after < end:
+                if not follow and time.monotonic() > advanced_at + self._timeout:
+                    raise StoreUnavailable(f"an open transaction is blocking the events after position {after}")
+                yield POLL_INTERVAL_S
 
     def _call(self, function: Callable[..., T], **arguments: object) -> T:
         return cast("T", self._send(function.__name__, arguments, "", self._timeout))

@@ -7,9 +7,9 @@ from msgspec import Raw
 
 from orderwright.application.api.submission import MAX_BATCH_ORDERS
 from orderwright.application.intake.accept import Refused
-from orderwright.application.submission import MAX_BYTES, Refusal, encode_order, parse_order, unreadable
+from orderwright.application.submission import MAX_BYTES, Refusal, parse_order, unreadable
+from orderwright.application.submission.input_types import Document, to_json
 from orderwright.application.submission.normalization import as_utf8
-from orderwright.entrypoints.client.order_producer import Document
 
 
 def order_batches(orders: Iterable[Document]) -> Iterator[list[Raw | Refused]]:
@@ -29,9 +29,8 @@ def order_batches(orders: Iterable[Document]) -> Iterator[list[Raw | Refused]]:
 
 def _encode(order: Document) -> Raw | Refused:
     try:
-        if isinstance(order, Mapping):
-            return _embeddable(encode_order(order))
-        return _embeddable(as_utf8(order.encode(errors="surrogatepass") if isinstance(order, str) else bytes(order)))
+        document = to_json(order)
+        return _embeddable(document if isinstance(order, Mapping) else as_utf8(document))
     except Refusal as refusal:
         return Refused(order_id=refusal.order_id, errors=refusal.errors)
 

@@ -7,16 +7,15 @@ The producer applies the server's validation rules before it sends an order, so 
 contacting the server. After any error, you can submit the same order again without creating a duplicate.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from types import TracebackType
-from typing import Any, Self
+from typing import Self
 
 from orderwright.application.intake.accept import Outcome, Refused
-from orderwright.application.submission import Refusal, encode_order, parse_order
+from orderwright.application.submission import Refusal, parse_order
+from orderwright.application.submission.input_types import Document, to_json
 from orderwright.entrypoints.client.order_producer_transports import Transport, open_transport
-
-Document = Mapping[str, Any] | bytes | str
 
 BATCH_SIZE = 100
 BATCH_BYTES = 4_000_000
@@ -132,12 +131,8 @@ def _split_by_size(documents: Sequence[bytes]) -> Iterator[Sequence[bytes]]:
 def _validate(order: Document) -> bytes | Refused:
     """Return the order as JSON, or its validation errors."""
     try:
-        document = encode_order(order) if isinstance(order, Mapping) else _bytes(order)
+        document = to_json(order)
         parse_order(document)
     except Refusal as refusal:
         return Refused(order_id=refusal.order_id, errors=refusal.errors)
     return document
-
-
-def _bytes(text: bytes | str) -> bytes:
-    return text.encode(errors="surrogatepass") if isinstance(text, str) else bytes(text)

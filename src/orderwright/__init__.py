@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from orderwright.application.projections.table import Table
     from orderwright.application.projections.write_batch import Batch
     from orderwright.application.submission import FieldError, Refusal
+    from orderwright.application.submission.input_types import OrderInput
     from orderwright.domain.errors import (
         BrokerUnavailable,
         CommandRefused,
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
         StoreUnavailable,
         Transient,
     )
+    from orderwright.entrypoints.client.async_client import AsyncClient
     from orderwright.entrypoints.client.client import Client
     from orderwright.entrypoints.client.order_command_client import OrderDesk
     from orderwright.entrypoints.client.order_producer import OrderProducer
@@ -41,6 +43,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Accepted",
     "AlreadyKnown",
+    "AsyncClient",
     "Batch",
     "BrokerUnavailable",
     "Client",
@@ -51,6 +54,7 @@ __all__ = [
     "Misconfigured",
     "NotFound",
     "OrderDesk",
+    "OrderInput",
     "OrderProducer",
     "OrderwrightError",
     "Outcome",
@@ -82,7 +86,9 @@ _EXPORTS_BY_MODULE = {
     "application.projections.projection": ("Projection", "handles"),
     "application.projections.table": ("Table",),
     "application.submission": ("FieldError", "Refusal"),
+    "application.submission.input_types": ("OrderInput",),
     "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
+    "entrypoints.client.async_client": ("AsyncClient",),
     "entrypoints.client.client": ("Client",),
     "entrypoints.client.order_command_client": ("OrderDesk",),
     "entrypoints.client.order_producer": ("OrderProducer",),

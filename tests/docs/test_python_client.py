@@ -12,4 +12,11 @@ def test_examples_run_as_one_program(database, tmp_path, monkeypatch, capsys):
     exec("\n".join(guide.blocks("python")), names)
     with names["client"] as client:
         assert client.get_order("SHOP-1").status == "held"
-    assert capsys.readouterr().out.splitlines() == ["placed []", "0", "London", "applied", "SHOP-1 OTHER"]
+    assert capsys.readouterr().out.splitlines() == [
+        "placed []",
+        "0",
+        "London",
+        "applied",
+        "SHOP-1 OTHER",
+        "held HoldPlaced",
+    ]

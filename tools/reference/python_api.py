@@ -50,6 +50,8 @@ def _members(cls: type) -> list[str]:
         if name.startswith("_") or name == "from_runtime":  # takes an internal type
             continue
         member = getattr(cls, name)
+        if cls is orderwright.AsyncClient and name != "connect":  # `Client` describes the others
+            continue
         if inspect.isroutine(member):
             result += [f"#### {cls.__name__}.{name}", _signature(member), prose(member.__doc__)]
         elif isinstance(member, property):

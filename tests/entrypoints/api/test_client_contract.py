@@ -1,4 +1,4 @@
-"""The behavior of `Client`. Every test runs on the PostgreSQL transport and on the HTTP transport."""
+"""The behavior of `Client` and `AsyncClient`. Every test runs on the PostgreSQL transport and on the HTTP transport."""
 
 import json
 import subprocess
@@ -35,6 +35,7 @@ from orderwright.events import HoldPlaced
 from orderwright.models import BundleComponent
 from tests.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.corpus import document
+from tests.entrypoints.api.blocking_client import blocking_client
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
 from tests.entrypoints.web.dashboard.test_store_pickup import submit as submit_pickup
 from tests.infrastructure.postgres.projections.helpers import catch_up
@@ -53,6 +54,12 @@ with Client.connect(**target) as client:
     assert os.wait()[1] == 0
     assert client.get_order("child").status == "placed"
 """
+
+
+@pytest.fixture(params=[Client.connect, blocking_client], ids=["sync", "async"])
+def client(request, target):
+    with request.param(**target) as client:
+        yield client
 
 
 def start(shop, *order_ids):
@@ -326,7 +333,7 @@ def test_a_blocked_call_times_out_and_the_client_recovers(client, database, monk
     client.submit(document(order_id="1"))
     with psycopg.connect(database) as blocker, monkeypatch.context() as patch:
         blocker.execute("LOCK events")
-        patch.setattr(client, "_timeout", 0.1)  # too short for connecting on a busy machine
+        patch.setattr(getattr(client, "_client", client), "_timeout", 0.1)  # too short for connecting on a busy machine
         with pytest.raises(OutcomeUnknown):
             client.get_order("1")
     assert client.get_order("1").status == "placed"
@@ -349,7 +356,11 @@ def test_a_label_is_downloaded_unchanged_and_logged(client, shop, labels):  # no
 def test_an_exchange_links_the_return_and_its_replacement_order(client, shop, database):
     start(shop, "1")
     drive(shop, lambda: shop.closed("1"), wake_ready_jobs=True)
+    before = client.get_order("1")
+    assert [line.returnable for line in before.lines] == [line.quantity for line in before.lines]
+    assert timedelta(days=29) < before.return_deadline - before.placed_at < timedelta(days=31)
     number = client.execute(commands.CreateReturn("1", lines={1: 1}, warehouse="MAIN")).effect.return_number
+    assert client.get_order("1").lines[0].returnable == before.lines[0].quantity - 1
     exchange = commands.ReceiveReturn("1", number=number, restock=False, resolution="replace", skus={1: "pot"})
     replacement = client.get_order(client.execute(exchange, key="k").effect.replacement_id)
     assert (replacement.replacement_for, replacement.lines[0].sku) == ("1", "pot")

@@ -1,0 +1,153 @@
+"""The asyncio form of `Client`. Each method is derived from the method of the same name and runs it in a thread."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from contextvars import copy_context
+from functools import partial, wraps
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+from orderwright.application.api.models import Order
+from orderwright.application.feed.envelope import Envelope
+from orderwright.domain.errors import Misconfigured, Unavailable
+from orderwright.domain.event import Event
+from orderwright.entrypoints.client.client import Client, Milestone
+from orderwright.entrypoints.client.http_transport import MAX_IDLE_CONNECTIONS
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+THREADS = MAX_IDLE_CONNECTIONS
+
+
+def _derive(
+    method: Callable[Concatenate[Client, P], T],
+) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
+    """Return a coroutine method with the signature and documentation of a `Client` method."""
+
+    @wraps(method)
+    async def run(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return await self._run(partial(method, self._client, *args, **kwargs))
+
+    return run
+
+
+class AsyncClient:
+    """`Client` for asyncio, with the same methods, arguments, results and errors. No method blocks the event loop.
+
+    Await each method, and iterate over `events` with `async for`. Up to 16 calls run at a time, on the client's own
+    threads. Another call waits for a thread for at most the client's timeout, and then raises `Transient`. `wait_for`
+    and `events` need no thread between their polls. Cancelling a task does not undo a call that has started.
+    """
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._executors: dict[int, ThreadPoolExecutor] = {}  # by process ID, because threads do not survive a fork
+
+    @classmethod
+    async def connect(
+        cls,
+        url: str | None = None,
+        *,
+        token: str | None = None,
+        timeout: float = 30.0,  # noqa: ASYNC109 - the same argument as in `Client`
+        by: str = "program",
+    ) -> Self:
+        """Connect like `Client.connect`. Close the client, or write `async with await AsyncClient.connect()`."""
+        executor = ThreadPoolExecutor(1, thread_name_prefix="orderwright-connect")
+        future = executor.submit(Client.connect, url, token=token, timeout=timeout, by=by)
+        try:
+            return cls(await asyncio.wrap_future(future))
+        except asyncio.CancelledError:
+            executor.submit(_close_abandoned, future)
+            raise
+        finally:
+            executor.shutdown(wait=False)
+
+    submit = _derive(Client.submit)
+    submit_many = _derive(Client.submit_many)
+    get_order = _derive(Client.get_order)
+    list_orders = _derive(Client.list_orders)
+    list_returns = _derive(Client.list_returns)
+    get_stock = _derive(Client.get_stock)
+    list_incoming_stock = _derive(Client.list_incoming_stock)
+    set_bundle = _derive(Client.set_bundle)
+    list_bundles = _derive(Client.list_bundles)
+    remove_bundle = _derive(Client.remove_bundle)
+    print_labels = _derive(Client.print_labels)
+    print_slips = _derive(Client.print_slips)
+    execute = _derive(Client.execute)
+    call = _derive(Client.call)
+
+    async def wait_for(
+        self,
+        order_id: str,
+        until: Milestone | Callable[[Order], object] = "closed",
+        *,
+        timeout: float | None = None,  # noqa: ASYNC109 - the same argument as in `Client`
+    ) -> Order:
+        """Like `Client.wait_for`. A function that is passed as `until` runs in a thread and must not be async."""
+        polls = self._client._poll_order(order_id, until, timeout)
+        while not isinstance(step := await self._run(polls.__next__), Order):  # noqa: ASYNC110 - polls a server
+            await asyncio.sleep(step)
+        return step
+
+    async def events(
+        self,
+        *,
+        after: int = 0,
+        types: Iterable[type[Event] | str] = (),
+        order_id: str | None = None,
+        follow: bool = False,
+    ) -> AsyncIterator[Envelope[Any]]:
+        """Like `Client.events`, for `async for`."""
+        polls = self._client._poll_events(after, types, order_id, follow=follow)
+        while (
+            not (follow and self._client._closed) and (step := await self._run(lambda: next(polls, None))) is not None
+        ):
+            if isinstance(step, tuple):
+                for item in step:
+                    yield item.to_envelope()
+            else:
+                await asyncio.sleep(step)
+
+    async def close(self) -> None:
+        """Close the connections that this process opened."""
+        try:
+            await asyncio.to_thread(self._client.close)  # the client's own threads may all be busy
+        finally:
+            with suppress(KeyError):
+                self._executors.pop(os.getpid()).shutdown(wait=False)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def _run(self, function: Callable[[], T]) -> T:
+        """Run the function on the client's threads, so that an outage cannot exhaust the loop's default executor."""
+        if self._client._closed:
+            raise Misconfigured("the client is closed; create another with AsyncClient.connect()")
+        pid, timeout = os.getpid(), self._client._timeout
+        executor = self._executors.get(pid) or self._executors.setdefault(
+            pid, ThreadPoolExecutor(THREADS, thread_name_prefix="orderwright-async-client")
+        )
+        future = executor.submit(copy_context().run, function)
+        result = asyncio.wrap_future(future)
+        try:
+            await asyncio.wait([result], timeout=timeout)
+            if future.cancel():  # succeeds only if the call has not started
+                raise Unavailable(
+                    f"the call was not sent, because {THREADS} other calls were running for {timeout:g} s"
+                )
+            return await result
+        finally:
+            result.cancel()
+
+
+def _close_abandoned(connecting: Future[Client]) -> None:
+    if not (connecting.cancelled() or connecting.exception()):
+        connecting.result().close()
