@@ -25,6 +25,7 @@ from orderwright.application.submission import FieldError, Refusal
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
+from orderwright.entrypoints.web.api import reference_page
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ class ApiApplication:
             for name, item in OPERATIONS.items()
         ]
         rules.append(Rule(f"{BASE_PATH}/openapi.json", endpoint="openapi", methods=["GET"]))
+        rules += [Rule(f"{BASE_PATH}/{path}", endpoint=path, methods=["GET"]) for path in reference_page.PATHS]
         self._routes = Map(rules, merge_slashes=False).bind("")
 
     def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
@@ -63,7 +65,8 @@ class ApiApplication:
                 log.exception("an API request failed")
             problem = known or error_responses.http_problem(500, _INTERNAL_ERROR)
             response = _problem_response(problem, {"Retry-After": "1"} if problem.status == 503 else {})
-        response.headers.update(_HEADERS)
+        for name, value in _HEADERS.items():
+            response.headers.setdefault(name, value)
         return response(environ, start_response)
 
     def _respond(self, request: HttpRequest) -> Response:
@@ -71,6 +74,8 @@ class ApiApplication:
         name, segments = self._routes.match(urlsplit(request.environ["REQUEST_URI"]).path, request.method)
         if name == "openapi":
             return Response(self._openapi, content_type=JSON)
+        if name in reference_page.PATHS:
+            return reference_page.respond(name)
         operation, context = OPERATIONS[name], self._authenticate(request)
         if operation.method == "POST":
             _check_post(request)

@@ -2,7 +2,7 @@
 
 import inspect
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
@@ -12,7 +12,10 @@ from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.submission import MAX_REQUEST_BYTES, SubmitResult
+from orderwright.application.outgoing_webhooks import event_types, message_builder
+from orderwright.application.outgoing_webhooks.events.base import payload_type
 from orderwright.application.submission import OrderSubmission, order_schema
+from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.id_encoding import MAX_ID_LENGTH
 
 JSON = "application/json"
@@ -38,6 +41,11 @@ _IDEMPOTENCY_KEY = {
     f"{MAX_ID_LENGTH} characters, and may be sent as a quoted string (RFC 8941).",
     "schema": {"type": "string", "minLength": 1, "maxLength": 2 * MAX_ID_LENGTH + 2, "pattern": "^[ -~]*$"},
 }
+_WEBHOOK_HEADERS = {
+    "webhook-id": "The message's ID, which is the same in every attempt.",
+    "webhook-timestamp": "The time of the attempt, in Unix seconds.",
+    "webhook-signature": "The signatures, as the Standard Webhooks specification defines them.",
+}
 
 
 def openapi_document() -> Schema:
@@ -52,17 +60,26 @@ def openapi_document() -> Schema:
     del schemas["Document"]  # a file is sent as the response body
     # An invalid order does not make its batch invalid; it gets the result `refused`.
     schemas["SubmitOrdersRequest"]["properties"]["orders"]["items"] = {"anyOf": [_ORDER, {}]}
+    schemas |= _submission_schemas()
+    _describe_defaults(
+        schemas, _reachable([item.get("requestBody") for path in paths.values() for item in path.values()], schemas)
+    )
+    schemas |= _event_schemas(schemas["FeedEvent"])
+    webhooks, payloads = _webhooks()
     return {
         "openapi": "3.1.0",
         "info": {
             "title": "Orderwright API",
             "version": "1",
-            "description": "Amounts are integers in minor units. Percent-encode order IDs and SKUs in paths.",
+            "description": "Amounts are integers in minor units. Percent-encode order IDs and SKUs in paths. Later "
+            "releases may add fields, statuses and event types, so ignore those that you do not know. Operations are "
+            "grouped by the scope that the token needs.",
         },
         "servers": [{"url": BASE_PATH}],
         "paths": paths,
+        "webhooks": webhooks,
         "components": {
-            "schemas": schemas | _submission_schemas(),
+            "schemas": schemas | payloads,
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
         },
     }
@@ -122,3 +139,75 @@ def _submission_schemas() -> dict[str, Schema]:
     parts = {f"Submitted{name}": schema for name, schema in order.pop("$defs").items()}
     notes = {name: value for name, value in order_schema().items() if name in {"description", "examples"}}
     return parts | {"OrderSubmission": order | notes}
+
+
+def _event_schemas(feed_event: Schema) -> dict[str, Schema]:
+    """Return the schemas of all events, and make the `event` of `feed_event` depend on its `type`."""
+    references, schemas = _prefixed_schemas("Event", EVENT_TYPES.values())
+    del feed_event["properties"]["event"]
+    feed_event["required"].remove("event")
+    feed_event["oneOf"] = [
+        _object({"type": {"const": name}, "event": {"type": "object", "allOf": [reference]}}) | {"title": name}
+        for name, reference in sorted(zip(EVENT_TYPES, references, strict=True))
+    ]
+    return schemas
+
+
+def _webhooks() -> tuple[Schema, dict[str, Schema]]:
+    """Return the descriptions of the outgoing webhooks, and the schemas of their data."""
+    references, schemas = _prefixed_schemas("Webhook", map(payload_type, event_types.EVENT_TYPES))
+    webhooks = {
+        kind.name: _webhook(kind.name, kind.description, reference)
+        for kind, reference in zip(event_types.EVENT_TYPES, references, strict=True)
+    }
+    test = _webhook("webhook.test", "An operator ran `orderwright webhooks test`.", {"type": "object"})
+    return webhooks | {"webhook.test": test}, schemas
+
+
+def _webhook(name: str, description: str, data: Schema) -> Schema:
+    body = {
+        "type": {"type": "string", "const": name},
+        "version": {"type": "integer", "const": message_builder.VERSION},
+        "timestamp": {"type": "string", "format": "date-time"},
+        "sequence": {"type": "integer"},
+        "data": data,
+    }
+    operation = {
+        "description": description,
+        "parameters": [
+            {"name": header, "in": "header", "required": True, "description": text, "schema": {"type": "string"}}
+            for header, text in _WEBHOOK_HEADERS.items()
+        ],
+        "requestBody": {"required": True, "content": {JSON: {"schema": _object(body)}}},
+        "responses": {"2XX": {"description": "The endpoint has received the message."}},
+    }
+    return {"post": operation}
+
+
+def _object(properties: Schema) -> Schema:
+    return {"type": "object", "properties": properties, "required": list(properties)}
+
+
+def _prefixed_schemas(prefix: str, types: Iterable[Any]) -> tuple[tuple[Schema, ...], dict[str, Schema]]:
+    """Return a reference for each type, and the schemas. A field that has its default value can be absent."""
+    references, schemas = msgspec.json.schema_components(list(types), ref_template=_REFERENCE + prefix + "{name}")
+    _describe_defaults(schemas, schemas)
+    return references, {prefix + name: schema | {"title": prefix + name} for name, schema in schemas.items()}
+
+
+def _describe_defaults(schemas: Mapping[str, Schema], names: Iterable[str]) -> None:
+    """Move each `default` into the description, because openapi-typescript makes a field with a default required."""
+    for name in names:
+        for field in schemas[name].get("properties", {}).values():
+            if (default := field.pop("default", None)) not in (None, "", (), [], {}):
+                note = f"Default: `{msgspec.json.encode(default).decode()}`."
+                field["description"] = f"{field.get('description', '')} {note}".lstrip()
+
+
+def _reachable(value: object, schemas: Mapping[str, Schema]) -> set[str]:
+    """Return the names of the schemas to which the value refers, directly or through other schemas."""
+    found: set[str] = set()
+    while new := set(re.findall(rf"{_REFERENCE}(\w+)", repr(value))) - found:
+        found |= new
+        value = [schemas[name] for name in new]
+    return found
