@@ -4,6 +4,7 @@ import os
 import secrets
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
+from urllib.parse import urljoin
 
 import typer
 
@@ -87,6 +88,8 @@ def _print_addresses(cli: Cli, process: "WebProcess", host: str, *, has_api: boo
 
     for url in process.startup_links():
         cli.echo(f"dashboard URL: {url}")
+        if has_api:
+            cli.echo(f"API reference: {urljoin(url, '/api/v1/docs')}")
         if not is_loopback(host):
             cli.echo(EXPOSURE_WARNING)
     if has_api:

@@ -37,6 +37,7 @@ def dev(tmp_path_factory, module_database):
     with program.running(*arguments, f"--port={port}", "--workers=1") as process:
         try:
             process.await_output("Press Ctrl-C to stop")
+            process.await_output(f"API reference: http://127.0.0.1:{port}/api/v1/docs")
             with command_runner(directory, module_database) as shell:
                 shell.run("orderwright stock receive MAIN TEA 100 --delivery D-1")
                 await_that(lambda: responds(f"http://127.0.0.1:{port}/healthz"), within_s=60)
