@@ -16,7 +16,7 @@ PAGES = {
     for path in sorted(ROOT.glob(pattern))
     if (name := str(path.relative_to(ROOT))) not in GENERATED
 }
-EXECUTABLE = {"sh", "console", "python", "sql", ""}
+EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
 
 # For each page: its number of executable blocks, and the files in `tests` that run them.
 # When you add a block, run it in a test or explain in NOT_RUN why no test can. Then update the number.
@@ -30,11 +30,11 @@ TESTED = {
     "docs/how-to/email.md": (1, "docs/test_providers.py", "infrastructure/gateways/mail/test_rendering.py"),
     "docs/how-to/event-feed.md": (10, "docs/test_event_feed.py", "installed/test_projection_tutorial.py"),
     "docs/how-to/external-services.md": (3, "docs/test_incoming_webhooks.py"),
-    "docs/how-to/http-api.md": (1, "docs/test_development_server.py"),
+    "docs/how-to/http-api.md": (2, "docs/test_development_server.py", "docs/test_type_checks.py"),
     "docs/how-to/import-shop-exports.md": (2, "docs/test_shop_examples.py", "entrypoints/cli/test_submit_exports.py"),
     "docs/how-to/manage-orders.md": (12, "docs/test_how_to_guides.py", "docs/test_back_office.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "docs/test_development_server.py"),
-    "docs/how-to/python-client.md": (7, "docs/test_python_client.py", "docs/test_application_testing.py"),
+    "docs/how-to/python-client.md": (8, "docs/test_python_client.py", "docs/test_application_testing.py"),
     "docs/how-to/returns.md": (4, "docs/test_back_office.py"),
     "docs/how-to/shipping-labels.md": (1, "docs/test_providers.py"),
     "docs/how-to/stripe.md": (1, "docs/test_providers.py"),
