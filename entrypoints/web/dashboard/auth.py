@@ -14,16 +14,16 @@ malicious website may be sending the request through the user's browser.
 
 import hashlib
 import secrets
-from ipaddress import IPv6Address, ip_address, ip_network
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from werkzeug import Request
 
 from orderwright.application.loopback import is_loopback
-from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.passwords import verify_password
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
+from orderwright.entrypoints.web.trusted_proxy import TrustedProxy
 
 if TYPE_CHECKING:
     from orderwright.application.settings.startup_settings import Settings
@@ -46,16 +46,11 @@ class Authenticator:
         self._users = users
         self._header = settings.web_user_header
         self.key = key or secrets.token_urlsafe(16)
-        try:
-            self._proxy = ip_network(settings.web_proxy, strict=False)
-        except ValueError:
-            raise Misconfigured(
-                "web_proxy: must be an IP address or network, such as 10.0.0.7 or 10.0.0.0/24"
-            ) from None
+        self._proxy = TrustedProxy(settings.web_proxy)
 
     def authenticate(self, request: Request) -> CurrentUser | None:
         """Return the user, or None if not signed in. Raise `CommandRefused` if the proxy names an unknown user."""
-        if self._header and (name := request.headers.get(self._header)) and self._is_proxy(request):
+        if self._header and (name := request.headers.get(self._header)) and self._proxy.sent(request):
             user = self._users.find(name)
             if user is None:
                 raise CommandRefused(f"{name!a} is not a dashboard user; add the account with `orderwright users add`")
@@ -75,7 +70,7 @@ class Authenticator:
 
     def sign_in(self, request: Request, name: str, password: str) -> str:
         """Start a session and return its token. Raise `CommandRefused` without revealing whether the user exists."""
-        client_ip = self._client_ip(request)
+        client_ip = self._proxy.client_ip(request)
         name = name.strip()[:64]
         throttle_key = f"{name} from {client_ip}"
         if (
@@ -97,20 +92,6 @@ class Authenticator:
         """End the request's session, if any."""
         if token := _token(request):
             self._users.delete_session(_token_hash(token))
-
-    def _client_ip(self, request: Request) -> str:
-        """Return the client's IP address. Behind the trusted proxy, use the last X-Forwarded-For entry."""
-        forwarded = request.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
-        return (forwarded[:64] if self._is_proxy(request) else "") or request.remote_addr or "?"
-
-    def _is_proxy(self, request: Request) -> bool:
-        try:
-            address = ip_address(request.remote_addr or "")
-        except ValueError:
-            return False
-        if isinstance(address, IPv6Address) and address.ipv4_mapped:
-            address = address.ipv4_mapped
-        return address in self._proxy
 
 
 def is_local(request: Request) -> bool:
