@@ -19,13 +19,12 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from dataclasses import dataclass, field
 
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.id_encoding import decode_id, encode_id
 
 MIN_KEY_LENGTH = 32
-_SIGNATURE_BYTES = 16
 # Email programs exclude trailing punctuation from a link, so the token ends with hexadecimal digits.
-_TOKEN = re.compile(rf"([A-Za-z0-9_-]{{2,342}})[0-9a-f]{{{2 * _SIGNATURE_BYTES}}}")
+TOKEN = re.compile(r"([A-Za-z0-9_-]{2,342})([0-9a-f]{8})([0-9a-f]{32})")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,21 +51,33 @@ class CustomerLinks:
         """Return the URL for an encoded order ID and the pseudonym of the order's customer."""
         return f"{self.base_url}/{_token(self.keys[0], order_id, owner)}"
 
-    def is_valid(self, token: str, order_id: str, owner: str) -> bool:
-        """Return whether `token` is the last part of this order's URL under any key."""
-        return any(hmac.compare_digest(token.encode(), _token(key, order_id, owner).encode()) for key in self.keys)
+    def order_id(self, token: str) -> str | None:
+        """Return the encoded ID of the order that a token names, or None unless one of the keys signed the token."""
+        match = TOKEN.fullmatch(token)
+        if match and any(hmac.compare_digest(match[3], _mac(key, "link", match[1] + match[2])) for key in self.keys):
+            return encode_id(urlsafe_b64decode(match[1] + "==").decode())
+        return None
+
+    def is_for(self, token: str, order_id: str, owner: str) -> bool:
+        """Return whether the token was made for this order of this customer."""
+        return any(hmac.compare_digest(token, _token(key, order_id, owner)) for key in self.keys)
+
+    def sign(self, purpose: str, text: str) -> str:
+        """Return a signature for a value that may become invalid at a key rotation, such as a cookie."""
+        return _mac(self.keys[0], purpose, text)
 
 
-def claimed_order_id(token: str) -> str | None:
-    """Return the encoded order ID that a token names, without verifying the token. None means that it is malformed."""
-    if match := _TOKEN.fullmatch(token):
-        try:
-            return encode_id(validate_id(urlsafe_b64decode(match[1] + "==").decode()))
-        except (ValueError, CommandRefused):
-            return None
-    return None
+def redact_tokens(text: str) -> str:
+    """Remove the tokens of links from text that may be logged."""
+    return TOKEN.sub("(link)", text)
 
 
 def _token(key: str, order_id: str, owner: str) -> str:
-    signature = hmac.digest(key.encode(), f"link:{order_id}:{owner}".encode(), "sha256")[:_SIGNATURE_BYTES]
-    return urlsafe_b64encode(decode_id(order_id).encode()).decode().rstrip("=") + signature.hex()
+    """Join the order ID, a tag for the customer, and a signature that can be verified without the database."""
+    name = urlsafe_b64encode(decode_id(order_id).encode()).decode().rstrip("=")
+    signed = name + _mac(key, "owner", f"{order_id}:{owner}")[:8]
+    return signed + _mac(key, "link", signed)
+
+
+def _mac(key: str, purpose: str, text: str) -> str:
+    return hmac.digest(key.encode(), f"{purpose}:{text}".encode(), "sha256")[:16].hex()

@@ -87,6 +87,7 @@ _EXPECTED_FORMATS = {
     "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
     "mail_language": "a language tag, such as en or pt-BR",
     "customer_url": "an https:// URL without a password or query, such as https://orders.shop.example",
+    "customer_color": "a color with six hexadecimal digits, such as #1f4e79",
     "api_url": "an https:// or http:// URL without a password",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
     "url": "an https:// URL without a password or query, such as https://shop.example",
@@ -308,6 +309,23 @@ class Settings(BaseModel):
     customer_link_days: int = Field(
         90, ge=1, le=3650, description="days after an order, its returns and its refunds end until its link expires"
     )
+    customer_cancellation: bool = Field(
+        False,  # noqa: FBT003 - the default value
+        description="let customers cancel an order on its page until a parcel is packed or shipped",
+    )
+    customer_return_labels: bool = Field(
+        True,  # noqa: FBT003 - the default value
+        description="buy a prepaid label when staff approve a return from the customer's page",
+    )
+    customer_shop_name: str = Field("", description="name on the customer's page; defaults to the name in mail_from")
+    customer_logo: Path | None = Field(None, description="logo on the customer's page: a PNG, JPEG, WebP or SVG file")
+    customer_color: Annotated[str, Field(pattern=r"^#[0-9a-fA-F]{6}$")] = Field(
+        "#1f4e79", description="accent color of the customer's page"
+    )
+    customer_templates: Path | None = Field(None, description="directory of custom files for the customer's page")
+    customer_rate_limit: int = Field(
+        120, ge=1, description="requests per minute to the customer's page, for each client address and web process"
+    )
     alert_mail: str = Field("", description="recipient of the alert emails from `orderwright alerts`")
     alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
         7, description="hour (UTC) at which the daily summary is sent to alert_mail"
@@ -482,7 +500,7 @@ class Settings(BaseModel):
         "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
     )
     web_proxy: Annotated[str, Field(pattern=r"^[0-9a-fA-F.:/]+$")] = Field(
-        "127.0.0.1", description="proxy address or network that is trusted to set web_user_header"
+        "127.0.0.1", description="proxy address or network that is trusted to set web_user_header and X-Forwarded-For"
     )
     warehouses: Annotated[tuple[WarehouseSettings, ...], AfterValidator(_validate_warehouse_ids)] = Field(
         (WarehouseSettings(id="MAIN"),),

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
 from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender, skip_paused
@@ -79,7 +80,12 @@ def step_worker(
         steps,
         live=runtime.live_settings.watcher(),
         store=runtime.storage.store(),
-        gateways=DecryptingGateway(gateways, runtime.storage.key_store(), runtime.storage.label_files()),
+        gateways=DecryptingGateway(
+            gateways,
+            runtime.storage.key_store(),
+            runtime.storage.label_files(),
+            CustomerLinks.from_settings(runtime.settings),
+        ),
         cooperative_services=gateways.cooperative_services,
         ceilings=gateways.max_concurrency,
         broker=runtime.messaging.broker(),

@@ -1,4 +1,4 @@
-"""`orderwright web`: the HTTP server for the API, the admin dashboard, incoming webhooks and metrics."""
+"""`orderwright web`: the HTTP server for the API, the admin dashboard, incoming webhooks, metrics and customers."""
 
 import os
 import secrets
@@ -32,7 +32,10 @@ EXPOSURE_WARNING = (
 def web(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     components: Annotated[
-        str, typer.Option("--serve", help="what to serve, comma-separated: webhooks, dashboard, api, metrics")
+        str,
+        typer.Option(
+            "--serve", help="what to serve, comma-separated: webhooks, dashboard, api, metrics; or only customer"
+        ),
     ] = "webhooks",
     host: Annotated[
         str,
@@ -51,7 +54,7 @@ def web(  # noqa: PLR0913 - one parameter per option
     child: Annotated[tuple[int, int] | None, typer.Option(hidden=True, help="its number and the socket")] = None,
     with_parent: WithParent = False,
 ) -> int:
-    """Run the web server for the HTTP API, the admin dashboard, incoming webhooks or Prometheus metrics."""
+    """Run the web server for the HTTP API, the admin dashboard, incoming webhooks, metrics or the customer's page."""
     require_web_extra()
     from orderwright.entrypoints.web.process_group import STARTUP_KEY_VARIABLE, WebProcessGroup
     from orderwright.entrypoints.web.server import Address
@@ -76,6 +79,8 @@ def web(  # noqa: PLR0913 - one parameter per option
         if child:
             return process
         _print_addresses(cli, process, host, has_api="api" in names, in_dev=with_parent)
+        if "customer" in names:
+            cli.echo(f"customer's page: port {process.port}; links start with {runtime.settings.customer_url}")
         if workers == 1:
             return process
         return WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)

@@ -1,6 +1,6 @@
-"""The web server process, which serves the HTTP API, the dashboard, incoming webhooks and metrics.
+"""The web server process, which serves the HTTP API, the dashboard, incoming webhooks, metrics or the customer's page.
 
-The `--serve` option selects which of these four parts the process loads and serves.
+The `--serve` option selects which of these parts the process loads and serves.
 """
 
 import time
@@ -130,11 +130,18 @@ def _dashboard(runtime: Runtime, startup_key: str = "") -> Mount:
     return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 
+def _customer(runtime: Runtime) -> Mount:
+    from orderwright.entrypoints.web.customer.app import MAX_FORM_BYTES, CustomerApplication
+
+    return Mount("", CustomerApplication(runtime), max_body_bytes=MAX_FORM_BYTES)
+
+
 MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
     "webhooks": _webhooks,
     "dashboard": _dashboard,
     "api": _api,
     "metrics": _metrics,
+    "customer": _customer,
 }
 
 
@@ -197,6 +204,11 @@ def build_web_process(
     runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort, startup_key: str = ""
 ) -> WebProcess:
     """Create the web process for the named applications. Raise `Misconfigured` if one cannot be served."""
+    if "customer" in names and len(names) > 1:
+        raise Misconfigured(
+            "the customer's page faces the internet, so its process serves nothing else; run "
+            "`orderwright web --serve customer` separately, on its own port"
+        )
     mounts = [
         _dashboard(runtime, startup_key) if name == "dashboard" else MOUNT_FACTORIES[name](runtime) for name in names
     ]

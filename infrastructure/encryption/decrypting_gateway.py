@@ -16,6 +16,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
 from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, form_key
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
@@ -56,9 +57,19 @@ class Gateway(Protocol):
 
 
 class DecryptingGateway:
-    """Gateway wrapper that decrypts requests. Guests have no customer ID, so their pseudonym is sent instead."""
+    """Gateway wrapper that decrypts requests. Guests have no customer ID, so their pseudonym is sent instead.
 
-    def __init__(self, gateway: Gateway, key_store: EnvelopeKeyStore, labels: LabelFiles | None = None) -> None:
+    With `links`, each email gets the variable `status_url`, which is never stored.
+    """
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        key_store: EnvelopeKeyStore,
+        labels: LabelFiles | None = None,
+        links: CustomerLinks | None = None,
+    ) -> None:
+        self._links = links
         self._labels = labels
         self._gateway = gateway
         self._key_store = key_store
@@ -93,11 +104,22 @@ class DecryptingGateway:
         if person is None:
             return self._call_after_erasure(request, before_acting)
         request = replace(request, person=person)
-        if isinstance(request, NotifyCustomer) and (label_key := request.label_key):
-            request = replace(request, label=run_blocking(lambda: self._read_label(label_key)))
-        with _redacting_errors(partial(redact_person, person=person)):
+        if isinstance(request, NotifyCustomer):
+            request = self._with_label_and_link(request, encrypted.owner)
+        # A spam filter's reply may quote the link.
+        without_link: Callable[[str], str] = (
+            redact_tokens if self._links and isinstance(request, NotifyCustomer) else str
+        )
+        with _redacting_errors(lambda text: redact_person(without_link(text), person)):
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
+        if isinstance(response, Refused):
+            response = Refused(code=without_link(response.code))
         return self._without_personal_data(response, request.key, encrypted.owner, person)
+
+    def _with_label_and_link(self, request: NotifyCustomer, owner: str) -> NotifyCustomer:
+        label = run_blocking(lambda: self._read_label(request.label_key)) if request.label_key else request.label
+        link = [("status_url", self._links.url(request.order_id, owner))] if self._links else []
+        return replace(request, label=label, facts=(*request.facts, *link))
 
     def _call_after_erasure(self, request: Request, before_acting: Callable[[], object]) -> Answer:
         if isinstance(request, CallCustomStep) and request.undo:

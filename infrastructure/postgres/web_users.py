@@ -4,7 +4,7 @@ This module also records which users have accessed customers' personal data.
 """
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from orderwright.infrastructure.postgres.database import Database
@@ -92,9 +92,9 @@ class WebUsers:
             return WebUser(name, role, None)
         return None
 
-    def record_login_attempt(self, who: str) -> int:
-        """Record a login attempt and return the count for the 15-minute window. Call before checking the password."""
-        return int(self._rows("record_login_attempt", who=who)[0][0])
+    def record_login_attempt(self, who: str, window: timedelta = timedelta(minutes=15)) -> int:
+        """Record a login attempt and return the count for the current window. Call before checking the password."""
+        return int(self._rows("record_login_attempt", who=who, window=window)[0][0])
 
     def discount_login_attempt(self, who: str) -> None:
         """Remove one attempt from the count, because it succeeded."""

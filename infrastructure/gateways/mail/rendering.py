@@ -19,8 +19,8 @@ from jinja2.loaders import FunctionLoader
 from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
+from orderwright.application.locale_formatting import format_long_date, language_fallbacks, locale
 from orderwright.domain.errors import Misconfigured, Poison
-from orderwright.infrastructure.gateways.mail.locale_formatting import format_long_date, language_fallbacks, locale
 from orderwright.infrastructure.gateways.mail.template_context import (
     DEFAULTS,
     EMAIL_SAMPLES,
@@ -75,6 +75,7 @@ class EmailRenderer:
         language = self._select_language(name, preferred)
         locale_ = _select_locale(preferred, language)
         values = {
+            "status_url": "",
             **DEFAULTS.get(name, {}),
             **build_context(facts, locale_, self._links),
             "order": one_line(order),

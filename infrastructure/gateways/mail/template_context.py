@@ -9,8 +9,8 @@ from collections.abc import Mapping
 
 from babel import Locale
 
+from orderwright.application.locale_formatting import amount
 from orderwright.domain.order.events import CancelReason
-from orderwright.infrastructure.gateways.mail.locale_formatting import amount
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 Variables = Mapping[str, str]

@@ -5,6 +5,7 @@ source for undefined names, such as a misspelled variable.
 """
 
 from collections.abc import Iterator
+from itertools import product
 
 from babel import Locale
 from jinja2 import Environment, TemplateSyntaxError, meta, nodes
@@ -14,7 +15,7 @@ from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMP
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
-COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction"})
+COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction", "status_url"})
 """Variables available in every template."""
 
 
@@ -70,8 +71,8 @@ def _unknown_variables(tree: nodes.Template, email_name: str, file: TemplateFile
 
 def _render_samples(renderer: EmailRenderer, name: str) -> Iterator[TemplateProblem]:
     language, email_name = name.rpartition("/")[0], _email_name(name)
-    for example in EMAIL_SAMPLES.get(email_name, ()):
-        variables: Variables = {**example, "language": language}
+    for example, url in product(EMAIL_SAMPLES.get(email_name, ()), ("", "https://orders.shop.example/sample")):
+        variables: Variables = {**example, "language": language, "status_url": url}
         try:
             renderer.render(email_name, variables, order="1001", to="Ada Lovelace")
         except RenderError as error:

@@ -48,10 +48,11 @@ WITH ended AS (
 DELETE FROM web_tries WHERE since <= clock_timestamp() - interval '15 min'
 
 -- name: record_login_attempt
-INSERT INTO web_tries AS t (who) VALUES (%(who)s)
+-- A count ends 15 minutes after `since`, so a longer window has a `since` in the future.
+INSERT INTO web_tries AS t (who, since) VALUES (%(who)s, clock_timestamp() + %(window)s - interval '15 min')
 ON CONFLICT (who) DO UPDATE SET
     tries = CASE WHEN t.since <= clock_timestamp() - interval '15 min' THEN 1 ELSE t.tries + 1 END,
-    since = CASE WHEN t.since <= clock_timestamp() - interval '15 min' THEN clock_timestamp() ELSE t.since END
+    since = CASE WHEN t.since <= clock_timestamp() - interval '15 min' THEN excluded.since ELSE t.since END
 RETURNING tries
 
 -- name: discount_login_attempt

@@ -1,4 +1,4 @@
-"""Locale-aware formatting of amounts and dates for emails."""
+"""Locale-aware formatting of amounts and dates for emails and the customer's page."""
 
 from contextlib import suppress
 from datetime import date, datetime

@@ -1,0 +1,169 @@
+"""Open an order by its link, check the customer's postal code, and run the customer's actions."""
+
+import hmac
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Literal, Protocol
+from unicodedata import normalize
+
+from orderwright.application.commands.command import with_skus
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.orders import CancelOrder
+from orderwright.application.commands.result import Status
+from orderwright.application.customer_page.content import Item, OrderContent, items, order_content
+from orderwright.application.customer_page.links import CustomerLinks
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.queries.promises import PromiseQuery
+from orderwright.application.returns.commands import CreateReturn
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import OrderClosed, Service
+from orderwright.domain.personal import Person
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.returns.eligibility import units_within_window
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.manual_responses import MANUAL
+from orderwright.domain.returns import ReturnEvent, ReturnReason
+from orderwright.domain.shipping import LabelDocument
+from orderwright.domain.values import by_line
+
+ACTOR = "customer"
+MAX_ATTEMPTS, ATTEMPT_WINDOW = 5, timedelta(days=1)
+MIN_POSTAL_CODE_LENGTH = 3
+
+
+class Attempts(Protocol):
+    """Counts attempts across all processes."""
+
+    def record_login_attempt(self, who: str, window: timedelta) -> int: ...
+
+    def discount_login_attempt(self, who: str) -> None: ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenedOrder:
+    """An order whose link is valid at `now`."""
+
+    view: OrderView
+    events: Sequence[RecordedEvent]
+    person: Person
+    now: datetime
+
+    @property
+    def postal_code(self) -> str:
+        """The code that unlocks the order. It is empty if the addresses have none, or a placeholder such as 00000."""
+        addresses = filter(None, (self.person.ship_to, self.person.bill_to))
+        codes = (_normalize(address.postal_code or "", self.person.ship_to.country) for address in addresses)
+        return next((code for code in codes if len(code) >= MIN_POSTAL_CODE_LENGTH and code.strip("0x")), "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CustomerOrders:
+    """Thread-safe. The text of a `CommandRefused` is meant for staff, so callers must not show it."""
+
+    settings: Settings
+    links: CustomerLinks
+    handler: CommandHandler
+    labels: LabelDocuments
+    promises: PromiseQuery
+    attempts: Attempts
+    tracking_url: Callable[[str, str], str]
+
+    def open(self, token: str) -> OpenedOrder | None:
+        """Return None if the link is invalid or has expired, or if the customer is erased or being erased."""
+        if (order_id := self.links.order_id(token)) is None:
+            return None
+        events, keys = self.handler.store.read_orders([order_id]), self.labels.key_store
+        view = view_of(order_id, events)
+        placed = view.order.placed
+        if not (placed and self.links.is_for(token, order_id, placed.person.owner)):
+            return None
+        person = keys.decrypt_person(placed.person) if keys.is_usable(placed.person.owner) else None
+        order = OpenedOrder(view=view, events=events, person=person, now=self.handler.now()) if person else None
+        return None if order is None or self._has_expired(order) else order
+
+    def content(self, order: OpenedOrder) -> OrderContent:
+        [promise] = self.promises.of_orders([order.view])
+        refunded = fold_order(order.events).refunded
+        return order_content(order.view, refunded=refunded, expected_on=promise.lines, tracking_url=self.tracking_url)
+
+    def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
+        """Count the attempt before comparing, so that concurrent guesses cannot exceed the limit."""
+        who = f"order:{order.view.order_id}"
+        if not order.postal_code or self.attempts.record_login_attempt(who, ATTEMPT_WINDOW) > MAX_ATTEMPTS:
+            return "locked"
+        if not hmac.compare_digest(_normalize(text, order.person.ship_to.country).encode(), order.postal_code.encode()):
+            return "wrong"
+        self.attempts.discount_login_attempt(who)
+        return "correct"
+
+    def returnable(self, order: OpenedOrder) -> list[Item]:
+        return items(order.view, units_within_window(order.view, self.handler.policy.return_window, order.now))
+
+    def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:
+        """Create a return for staff to review, at most once for each value of `form`. Raises `CommandRefused`."""
+        has_carrier = (
+            require_placed(order.view).service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
+        )
+        label = self.settings.customer_return_labels and has_carrier
+        command = CreateReturn(decode_id(order.view.order_id), lines=lines, reason=reason, approve=False, label=label)
+        # The command alone would also accept no lines, a part of a bundle, or goods that shipped by mistake.
+        is_offered = bool(lines) and Counter(lines) <= Counter({i.line: i.quantity for i in self.returnable(order)})
+        result = self.handler.execute(command, actor=ACTOR, key=f"customer-page-{form}", dry_run=not is_offered)
+        if not (is_offered or result.status is Status.DUPLICATE):
+            raise CommandRefused("these units cannot be returned")
+
+    def return_label(self, order: OpenedOrder, number: int) -> LabelDocument:
+        """Return the label of an open return. Raises `CommandRefused` if there is none."""
+        if not any(item.number == number and item.has_label for item in self.content(order).returns):
+            raise CommandRefused(f"return {number} has no label")
+        return self.labels.of_return(decode_id(order.view.order_id), number)
+
+    def can_cancel(self, order: OpenedOrder) -> bool:
+        """Return whether the customer may cancel. A hold makes no difference, because the page must not reveal it."""
+        view = order.view
+        is_from_shop = require_placed(view).shop or view.process.shop.last_read  # that shop would not learn of it
+        is_excluded = is_from_shop or view.returns.link or view.order.is_ending() or _is_too_late(view)
+        return self.settings.customer_cancellation and not is_excluded
+
+    def cancel(self, order: OpenedOrder) -> None:
+        """Cancel the whole order, never only what a concurrent shipment left. Raises `CommandRefused`."""
+        view = order.view
+        if self.can_cancel(order):
+            command = CancelOrder(decode_id(view.order_id))
+            ordered = Counter({line.number: line.quantity for line in require_placed(view).lines})
+            everything = with_skus(view, ordered - by_line((*view.order.cancelled, *view.order.cancelling_units)))
+            with suppress(CommandRefused):  # a double submission may have cancelled the order since
+                effect = self.handler.execute(command, actor=ACTOR, dry_run=True).effect
+                if effect.units == everything and self.handler.execute(command, actor=ACTOR, expect=effect):
+                    return
+            view = self.handler.load_order(view.order_id).view
+        if not view.order.is_ending() or view.handed_over():
+            raise CommandRefused("the order cannot be cancelled")
+
+    def _has_expired(self, order: OpenedOrder) -> bool:
+        """Count only changes that the customer is told about, so that a staff comment does not renew a link."""
+        if order.view.order.closed is None:
+            return False
+        changes = [row.recorded_at for row in order.events if isinstance(row.event, OrderClosed | ReturnEvent)]
+        changes += [refund.approved_at for refund in order.view.payment.refunds.values() if refund.approved_at]
+        lifetime = max(timedelta(days=self.settings.customer_link_days), self.handler.policy.return_window)
+        return order.now > max(changes) + lifetime
+
+
+def _is_too_late(view: OrderView) -> bool:
+    """Return whether a parcel has left or is packed. A packed one may already be with the carrier."""
+    return any(p.has_left() or p.leaving or (p.packed and not p.stood_down) for p in view.fulfillments.values())
+
+
+def _normalize(postal_code: str, country: str) -> str:
+    """Ignore case, spaces, punctuation, and the last four digits of a ZIP+4 code."""
+    code = "".join(filter(str.isalnum, normalize("NFKC", postal_code[:64]).casefold()))
+    return code[:5] if country == "US" else code

@@ -1,0 +1,1 @@
+"""The order status page for customers, as a WSGI application that faces the internet."""

@@ -1,0 +1,176 @@
+"""Render the customer's page in the order's language, with the shop's name, logo and color.
+
+A file in `customer_templates` replaces the built-in file of the same name. `LANGUAGE.toml` holds the texts of one
+language; a custom one may contain only some of them.
+"""
+
+import tomllib
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from datetime import UTC, date, datetime
+from email.utils import parseaddr
+from importlib.resources import files
+from pathlib import Path
+from string import Formatter
+from typing import NamedTuple
+
+from babel import Locale
+from jinja2 import DictLoader
+
+from orderwright.application.customer_page.content import CustomerReturn, Item, OrderContent, Parcel
+from orderwright.application.files.html_templates import html_environment
+from orderwright.application.files.text_files import UnreadableTextError, decode_text, read_text
+from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.errors import Misconfigured
+from orderwright.domain.returns import ReturnReason
+from orderwright.domain.values import Address, Money
+
+ENGLISH = "en"
+LOGO_TYPES = {".png": "png", ".jpg": "jpeg", ".jpeg": "jpeg", ".webp": "webp", ".svg": "svg+xml"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Access:
+    """What the visitor can do. `csrf` and `address` are empty until the visitor has entered the postal code."""
+
+    has_postal_code: bool
+    csrf: str
+    address: Address | None
+    returnable: list[Item]
+    return_form: int
+    can_cancel: bool
+
+
+class Asset(NamedTuple):
+    content: bytes
+    media_type: str
+
+
+class PageRenderer:
+    """Thread-safe. It renders sample pages on construction, so that an invalid file raises `Misconfigured`."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        name, address = parseaddr(settings.mail_from)
+        self._shop = settings.customer_shop_name or name or address.rpartition("@")[2]
+        builtin = {file.name: decode_text(file.read_bytes()) for file in (files(__package__) / "templates").iterdir()}
+        custom = _custom_files(settings.customer_templates, builtin)
+        self._texts = _texts(builtin, custom)
+        self._environment = html_environment(__package__).overlay(loader=DictLoader(builtin | custom))
+        color = settings.customer_color
+        styles = f":root {{ --accent: {color}; --on-accent: {_text_color(color)}; }}\n{(builtin | custom)['page.css']}"
+        self.assets = {"page.css": Asset(styles.encode(), "text/css")}
+        if settings.customer_logo:
+            self.assets["logo"] = _logo(settings.customer_logo)
+        try:
+            self._render_samples()
+        except Exception as error:  # noqa: BLE001 - a template can raise any exception
+            line = f" (line {error.lineno})" if hasattr(error, "lineno") else ""
+            raise Misconfigured(f"customer_templates: a template is invalid: {error}{line}") from None
+
+    def order(self, order: OrderContent, access: Access, language: str, error: str = "") -> str:
+        return self._render("order.html", language, order=order, access=access, error=error, reasons=ReturnReason)
+
+    def message(self, name: str) -> str:
+        """Render a page that says nothing about any order, in the shop's language."""
+        return self._render("message.html", "", message=name)
+
+    def _render(self, template: str, preferred: str, **values: object) -> str:
+        tags = [*language_fallbacks(preferred), *language_fallbacks(self._settings.mail_language), ENGLISH]
+        languages = [tag for tag in tags if tag in self._texts]
+        texts = {key: text for tag in reversed(languages) for key, text in self._texts[tag].items()}
+        region = preferred if languages[0] in language_fallbacks(preferred) else languages[0]
+        locale_ = locale(region) or Locale(ENGLISH)
+
+        def day(value: date) -> str:
+            return format_long_date(
+                value.astimezone(self._settings.zone) if isinstance(value, datetime) else value, locale_
+            )
+
+        return self._environment.get_template(template).render(
+            values,
+            shop=self._shop,
+            has_logo="logo" in self.assets,
+            language=languages[0],
+            direction="rtl" if locale_.character_order == "right-to-left" else "ltr",
+            t=lambda key, **variables: texts[key].format(**variables),
+            date=day,
+            money=lambda value: amount(value.amount, value.currency, locale_),
+            country=lambda code: locale_.territories.get(code, code),
+        )
+
+    def _render_samples(self) -> None:
+        now, money = datetime(2027, 1, 15, tzinfo=UTC), Money(amount=1990, currency="EUR")
+        items = [Item(line=1, name="Cup", quantity=2, expected_on=now.date())]
+        order = OrderContent(
+            id="1001",
+            ordered_at=now,
+            status="partly_shipped",
+            parcels=[Parcel(status="shipped", items=items, at=now, tracking="1Z", tracking_url="https://ups.example")],
+            unshipped=items,
+            backordered=items,
+            cancelled=items,
+            returns=[CustomerReturn(number=1, status="approved", items=items, has_label=True, awaits_label=False)],
+            replacements=["1001-R1"],
+            refunded=money,
+            refund_pending=money,
+        )
+        address = Address(name="Customer", street="1 Main Street", city="Bath", country="GB")
+        access = Access(
+            has_postal_code=True, csrf="0", address=address, returnable=items, return_form=2, can_cancel=True
+        )
+        self.order(order, access, ENGLISH)
+        self.order(order, replace(access, csrf="", address=None), ENGLISH, "wrong")
+        self.message("not_found")
+
+
+def _custom_files(directory: Path | None, builtin: Mapping[str, str]) -> dict[str, str]:
+    try:
+        paths = [path for path in directory.iterdir() if not path.name.startswith(".")] if directory else []
+        custom = {path.name: read_text(path) for path in paths if path.suffix in {".html", ".css", ".toml"}}
+    except (OSError, UnreadableTextError) as error:
+        raise Misconfigured(f"customer_templates: {error}") from None
+    for name in custom.keys() - builtin.keys():
+        if not (locale(name.removesuffix(".toml")) if name.endswith(".toml") else name.startswith("_")):
+            raise Misconfigured(
+                f"customer_templates: {name} is not used; name it like one of {', '.join(sorted(builtin))}, or start "
+                "the name of a partial with _"
+            )
+    return custom
+
+
+def _texts(*sources: Mapping[str, str]) -> dict[str, dict[str, str]]:
+    """Return the texts by language and key. A text may use only the placeholders of the built-in English one."""
+    english = tomllib.loads(sources[0][f"{ENGLISH}.toml"])
+    texts: dict[str, dict[str, str]] = {}
+    for name, source in (item for files_ in sources for item in files_.items() if item[0].endswith(".toml")):
+        try:
+            entries = tomllib.loads(source)
+            for key, text in entries.items():
+                if key not in english or not isinstance(text, str) or _fields(text) - _fields(english[key]):
+                    raise Misconfigured(f"customer_templates: {name}: {key} has an unknown key or placeholder")
+        except ValueError as error:
+            raise Misconfigured(f"customer_templates: {name}: {error}") from None
+        texts.setdefault(language_fallbacks(name.removesuffix(".toml"))[0], {}).update(entries)
+    return texts
+
+
+def _fields(text: str) -> set[str]:
+    return {field for _, field, _, _ in Formatter().parse(text) if field is not None}
+
+
+def _logo(path: Path) -> Asset:
+    try:
+        return Asset(path.read_bytes(), f"image/{LOGO_TYPES[path.suffix.lower()]}")
+    except KeyError:
+        raise Misconfigured(f"customer_logo: the file name must end with one of {', '.join(LOGO_TYPES)}") from None
+    except OSError as error:
+        raise Misconfigured(f"customer_logo: {error}") from None
+
+
+def _text_color(background: str) -> str:
+    """Return black or white, whichever has the higher WCAG contrast. That is at least 4.5:1 for every color."""
+    channels = (value / 255 for value in bytes.fromhex(background[1:]))
+    red, green, blue = (c / 12.92 if c <= 0.04045 else ((c + 0.055) / 1.055) ** 2.4 for c in channels)
+    return "#000" if 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.179 else "#fff"
