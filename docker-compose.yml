@@ -84,6 +84,13 @@ services:
     command: [web, --serve, webhooks, --host, 0.0.0.0, --port, "8082"]
     ports: ["127.0.0.1:${WEBHOOKS_PORT:-8082}:8082"]
 
+  # The optional customer's page. It needs customer_url and customer_link_keys in SETTINGS_FILE.
+  customer:
+    <<: *role
+    profiles: [customer]
+    command: [web, --serve, customer, --host, 0.0.0.0, --port, "8083"]
+    ports: ["127.0.0.1:${CUSTOMER_PORT:-8083}:8083"]
+
   # Optional email alerts. They need a recipient and a mail server in SETTINGS_FILE.
   alerts:
     <<: *role

@@ -20,7 +20,7 @@ from tests.deploy.manifests import ROOT, is_command, is_setting
 COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
 SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
 PRODUCT_SERVICES = {name: service for name, service in SERVICES.items() if "ORDERWRIGHT_IMAGE" in service["image"]}
-OPTIONAL_ROLES = {"api", "dashboard", "webhooks", "alerts"}
+OPTIONAL_ROLES = {"api", "dashboard", "webhooks", "customer", "alerts"}
 ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "shop-sync", *OPTIONAL_ROLES}
 ONE_SHOT_SERVICES = {"migrate", "logins", "queues", "secrets"}
 LOGIN = {"projector": "projector", "migrate": "owner"}

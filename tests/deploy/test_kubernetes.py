@@ -25,7 +25,7 @@ from tests.deploy.manifests import (
 
 DOCUMENTS = base()
 WITH_PODS = [document for document in DOCUMENTS if document["kind"] in PODS]
-PORTS = {"api": 8081, "dashboard": 8080, "webhooks": 8082}
+PORTS = {"api": 8081, "dashboard": 8080, "webhooks": 8082, "customer": 8083}
 ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "shop-sync", "metrics", "alerts", *PORTS}
 
 

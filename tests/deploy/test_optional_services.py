@@ -67,23 +67,25 @@ def test_the_optional_services_start_and_an_erasure_is_logged(tmp_path: Path, wr
             "broker_url": "memory://",
             "master_key": secrets.token_hex(24),
             "orderwright.toml": f'service_token = "s"\nmail_service = "smtp://127.0.0.1:{mail.port}"\n'
-            'alert_mail = "staff@shop.example"\nmail_from = "orders@shop.example"\n',
+            'alert_mail = "staff@shop.example"\nmail_from = "orders@shop.example"\n'
+            f'customer_url = "https://orders.shop.example"\ncustomer_link_keys = "{secrets.token_hex(32)}"\n',
         }
         for name, text in files.items():
             (tmp_path / name).write_text(text)
         assert program("cli").call("users", "add", "ada", "--role", "administer", "--no-password").code == 0
         assert program("cli").call("customers", "erase", "c-1234", "--reason", "request", "--yes").code == 0
         assert (tmp_path / "forgotten.jsonl").exists()
-        for name in ("dashboard", "webhooks"):
+        for name in ("dashboard", "webhooks", "customer"):
             address = ["--host=127.0.0.1", "--port=0", f"--port-file={tmp_path}/{name}.port"]
             stack.enter_context(program(name).running(*definition_of(name)[0][:3], *address))
         stack.enter_context(program("alerts").running(*definition_of("alerts")[0]))
-        for name in ("dashboard", "webhooks", "alerts"):
+        for name in ("dashboard", "webhooks", "customer", "alerts"):
             probe = ["ready", "--runtime-dir", str(tmp_path / name)]
             await_that(lambda probe=probe: heartbeat_probes.main(probe) == 0, f"{name} is ready", interval_s=0.1)
 
         http = stack.enter_context(urllib3.PoolManager(timeout=20))
         assert b"password" in http.request("GET", url("dashboard", "/")).data
+        assert b"This link does not work" in http.request("GET", url("customer", "/")).data
         body = json.dumps({"key": "1:auth:1"}).encode()
         headers = {"Orderwright-Signature": signed(body, "s")}
         assert http.request("POST", url("webhooks", "/webhooks/services"), body=body, headers=headers).status == 200

@@ -16,6 +16,7 @@ resources:
   - api.yaml
   - dashboard.yaml
   - webhooks.yaml
+  - customer.yaml
   - alerts.yaml
   - worker.yaml
   - relay.yaml
