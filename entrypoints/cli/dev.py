@@ -2,10 +2,12 @@
 
 import json
 import os
+import secrets
 import shlex
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Annotated
+from urllib.parse import urlsplit
 
 import typer
 
@@ -19,12 +21,15 @@ from orderwright.entrypoints.cli.signals import Stopper, stopping
 from orderwright.entrypoints.cli.web import has_web_extra, require_web_extra
 
 if TYPE_CHECKING:
+    from orderwright.application.customer_page.links import CustomerLinks
+    from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.supervisor import Child, Supervisor
 
 START_TIMEOUT_S = 60.0
 REPORT_INTERVAL_S = 5.0
 DASHBOARD_PORT = 8080
+CUSTOMER_PORT = 8083
 SAMPLE_ORDER = {
     "order_id": "SAMPLE-1",
     "currency": "EUR",
@@ -69,17 +74,15 @@ def dev(
     Also starts the service simulator unless gateway_url is set, `orderwright shop-sync` if a shop is configured, and
     `orderwright alerts` if alert_mail is set.
     Unlike in production, outgoing webhooks can be sent to localhost by default.
-    With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL.
+    With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL, and the
+    customer's page on its own port.
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory
-    from orderwright.entrypoints.supervisor import Supervisor, children, free_port
+    from orderwright.entrypoints.supervisor import Supervisor, children
 
     check_business_rules(cli.settings)
-    if port is not None:
-        require_web_extra()
-    if port and free_port(port) != port:
-        raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
+    _check_port(port)
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
         supervisor = Supervisor(
             _environment(cli),
@@ -93,6 +96,7 @@ def dev(
                 cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", behaviour]
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
+            links = _start_customer_page(cli.settings, supervisor) if has_web_extra() else None
             for child in children(
                 workers, alerts=bool(cli.settings.alert_mail), webhooks=True, shops=bool(cli.settings.shops)
             ):
@@ -102,10 +106,19 @@ def dev(
                 supervisor.start(_dashboard_process(port))
             if not headless:
                 cli.echo(_welcome_message(cli, runtime, url, len(supervisor.pids())))
-            _report_status(cli, runtime, stopper, headless=headless)
+            _report_status(cli, runtime, stopper, links, headless=headless)
         finally:
             stopped_cleanly = supervisor.close()
     return 0 if stopped_cleanly else FAILED
+
+
+def _check_port(port: int | None) -> None:
+    from orderwright.entrypoints.supervisor import free_port
+
+    if port is not None:
+        require_web_extra()
+    if port and free_port(port) != port:
+        raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
 
 
 def _dashboard_process(port: int | None) -> "Child":
@@ -116,6 +129,37 @@ def _dashboard_process(port: int | None) -> "Child":
         return ["web", "--serve", "dashboard,api", "--port", str(free_port(DASHBOARD_PORT) if port is None else port)]
 
     return Child(name="web", arguments=arguments, stage=1)
+
+
+def _start_customer_page(settings: "Settings", supervisor: "Supervisor") -> "CustomerLinks | None":
+    """Start the page, and configure its links for later processes. The links stay valid across restarts."""
+    from pydantic import SecretStr
+
+    from orderwright.application.customer_page.links import CustomerLinks
+    from orderwright.application.loopback import is_loopback
+    from orderwright.entrypoints.supervisor import Child, free_port
+
+    if settings.customer_url:
+        url = urlsplit(settings.customer_url)
+        port = (is_loopback(url.hostname or "") and url.port) or free_port(CUSTOMER_PORT)
+    else:
+        state, last_port, key = settings.data_dir / "customer-page", 0, secrets.token_hex(32)
+        with suppress(OSError, ValueError):
+            port_text, key = state.read_text(encoding="ascii").split()
+            last_port = int(port_text)
+        port = free_port(last_port)
+        state.touch(mode=0o600)
+        state.write_text(f"{port} {key}\n", encoding="ascii")
+        supervisor.environment["ORDERWRIGHT_CUSTOMER_URL"] = address = f"http://127.0.0.1:{port}"
+        if not settings.customer_link_keys:
+            supervisor.environment["ORDERWRIGHT_CUSTOMER_LINK_KEYS"] = key
+        keys = settings.customer_link_keys or SecretStr(key)
+        settings = settings.model_copy(update={"customer_url": address, "customer_link_keys": keys})
+    links = CustomerLinks.from_settings(settings)
+    supervisor.start(
+        Child(name="customer-page", arguments=["web", "--serve", "customer", "--port", str(port)], stage=1)
+    )
+    return links
 
 
 def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behaviour: list[str]) -> str:
@@ -183,8 +227,10 @@ def _shared_options(cli: Cli) -> list[str]:
     return [word for name, value in options.items() for word in (f"--{name.replace('_', '-')}", str(value))]
 
 
-def _report_status(cli: Cli, runtime: "Runtime", stopper: Stopper, *, headless: bool) -> None:
-    """Print the order counts by stage whenever they change, until shutdown."""
+def _report_status(
+    cli: Cli, runtime: "Runtime", stopper: Stopper, links: "CustomerLinks | None", *, headless: bool
+) -> None:
+    """Print the order counts by stage whenever they change, and the sample order's link once, until shutdown."""
     from orderwright.domain.errors import StoreUnavailable
 
     last = ""
@@ -197,3 +243,7 @@ def _report_status(cli: Cli, runtime: "Runtime", stopper: Stopper, *, headless: 
             if line and line != last:
                 cli.echo(line)
             last = line
+            if links and (events := runtime.storage.store().read_orders([str(SAMPLE_ORDER["order_id"])])):
+                placed = events[0].event
+                cli.echo(f"The customer's page of {placed.order_id}: {links.url(placed.order_id, placed.person.owner)}")
+                links = None
