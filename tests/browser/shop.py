@@ -91,9 +91,9 @@ class Shop:
 
 
 @contextmanager
-def open_shop(directory: Path, database: str) -> Iterator[Shop]:
+def open_shop(directory: Path, database: str, settings: dict[str, str] | None = None) -> Iterator[Shop]:
     """Start an installation with TEA, MUG and JUG in stock."""
-    program = Program(directory, {"DATABASE_URL": database, **SETTINGS})
+    program = Program(directory, {"DATABASE_URL": database, **SETTINGS, **(settings or {})})
     simulator = Simulator(directory, drop_offs=True, sample_labels=True)
     with ExitStack() as stack:
         stack.callback(simulator.kill)
