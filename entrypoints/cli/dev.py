@@ -243,7 +243,7 @@ def _report_status(
             if line and line != last:
                 cli.echo(line)
             last = line
-            if links and (events := runtime.storage.store().read_orders([str(SAMPLE_ORDER["order_id"])])):
+            if links and (events := runtime.queries.event_log.read_orders([str(SAMPLE_ORDER["order_id"])])):
                 placed = events[0].event
                 cli.echo(f"The customer's page of {placed.order_id}: {links.url(placed.order_id, placed.person.owner)}")
                 links = None

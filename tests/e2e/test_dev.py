@@ -69,6 +69,10 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone: P
         await_that(lambda: len(standalone.call(*list_closed).json()) == 6, within_s=60)  # with the sample order
         with urlopen(f"http://127.0.0.1:{(tmp_path / 'my data/simulator.port').read_text().strip()}/control") as reply:
             assert json.load(reply)["sample_labels"]  # the default of `orderwright simulator`
+        dev.await_output("The customer's page of SAMPLE-1")
+        [link] = re.findall(r"page of SAMPLE-1: (\S+)", dev.log.read_text())
+        with urlopen(link) as reply:
+            assert b"Order SAMPLE-1" in reply.read()
         all_children = children(dev.process.pid)
         assert dev.stop(signal.SIGINT).code == 0
     assert not [line for pid, line in all_children.items() if Path(f"/proc/{pid}").exists()]

@@ -60,7 +60,11 @@ class Visitor:
         return self.get() if response.status_code == 303 else self._read(response)
 
     def unlock(self, code="sw1a1aa"):
-        return self.post("unlock", postal_code=code)
+        """Enter the postal code, and keep a form token even if the page offers no form."""
+        text = self.post("unlock", postal_code=code)
+        if cookie := self.cookie():
+            self.fields["csrf"] = CustomerLinks(base_url=URL, keys=(KEY,)).sign("form", cookie.value)
+        return text
 
     def cookie(self):
         return self.http.get_cookie(COOKIE, path=urlsplit(self.url).path)
@@ -246,7 +250,6 @@ def test_only_a_whole_unshipped_order_of_our_own_can_be_cancelled(site, monkeypa
     imported = site.submit("A-3", run=False, shop="Shopify", shop_order_id="3")
     for excluded in (site.visit("A-2-R1"), imported):
         excluded.unlock()
-        excluded.fields["csrf"] = CustomerLinks(base_url=URL, keys=(KEY,)).sign("form", excluded.cookie().value)
         assert "can no longer be cancelled" in excluded.post("cancel")
 
     racing = site.submit("A-4", run=False, lines=[TEA, TEA | {"sku": "POT"}], total=3000)
