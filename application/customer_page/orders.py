@@ -27,7 +27,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderClosed, Service
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.returns.eligibility import units_within_window
+from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.returns import ReturnEvent, ReturnReason
@@ -106,6 +106,10 @@ class CustomerOrders:
 
     def returnable(self, order: OpenedOrder) -> list[Item]:
         return items(order.view, units_within_window(order.view, self.handler.policy.return_window, order.now))
+
+    def return_deadline(self, order: OpenedOrder) -> datetime | None:
+        """Return until when all returnable units can be returned, or None before any of them is delivered."""
+        return min(return_deadlines(order.view, self.handler.policy.return_window, order.now).values(), default=None)
 
     def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:
         """Create a return for staff to review, at most once for each value of `form`. Raises `CommandRefused`."""

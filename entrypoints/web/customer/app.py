@@ -182,6 +182,7 @@ class CustomerApplication:
             if csrf and require_placed(order.view).service is not Service.PICK_UP
             else None,
             returnable=self._orders.returnable(order),
+            return_deadline=self._orders.return_deadline(order),
             return_form=order.view.returns.next_number(),
             can_cancel=self._orders.can_cancel(order),
         )

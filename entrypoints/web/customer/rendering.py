@@ -38,6 +38,7 @@ class Access:
     csrf: str
     address: Address | None
     returnable: list[Item]
+    return_deadline: datetime | None
     return_form: int
     can_cancel: bool
 
@@ -118,7 +119,13 @@ class PageRenderer:
         )
         address = Address(name="Customer", street="1 Main Street", city="Bath", country="GB")
         access = Access(
-            has_postal_code=True, csrf="0", address=address, returnable=items, return_form=2, can_cancel=True
+            has_postal_code=True,
+            csrf="0",
+            address=address,
+            returnable=items,
+            return_deadline=now,
+            return_form=2,
+            can_cancel=True,
         )
         self.order(order, access, ENGLISH)
         self.order(order, replace(access, csrf="", address=None), ENGLISH, "wrong")

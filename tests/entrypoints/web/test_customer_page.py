@@ -98,8 +98,7 @@ class Site:
 
     def visit(self, order_id, **settings):
         """Open the order's link, in another process if `settings` are given."""
-        owner = self.view(order_id).order.placed.person.owner
-        url = CustomerLinks.from_settings(self.runtime.settings).url(encode_id(order_id), owner)
+        url = self.pipeline.client.get_order(order_id, personal_data=True).status_url
         return Visitor(CustomerApplication(self.new_runtime(**settings)) if settings else self.application, url)
 
     def advance_time(self, duration):
@@ -141,8 +140,10 @@ def test_every_invalid_link_gives_the_same_404(site):
         *(f"https://shop.example{path}" for path in ("/", "/api/v1/orders", "/metrics", "/orders/%FF")),
     )
     invalid = [Visitor(site.application, url) for url in urls]
-    invalid += [site.visit("A-2", customer_link_keys=NEW_KEY), site.visit("A-3", customer_rate_limit=9)]
-    assert erased.url == invalid[-1].url
+    invalid += [
+        site.visit("A-2", customer_link_keys=NEW_KEY),
+        Visitor(CustomerApplication(site.new_runtime()), erased.url),
+    ]
     for visitor in invalid:
         visitor.get()
 
@@ -208,7 +209,7 @@ def test_a_return_of_bundles_is_requested_once_and_ends_in_a_refund(site):
         rf"Part of your order.*Track parcel.*Waiting for stock SET Expected in stock on \w+ {day.day},", visitor.get()
     )
     site.do(c.ReceiveStock("MAIN", "CUP", 5, delivery="D-1"))
-    assert "SET Up to 2" in visitor.unlock()
+    assert re.search("request your return before.*SET Up to 2", visitor.unlock())
     for lines in ({"line_2": 0}, {"line_2": "x"}, {"line_2": -1}, {"line_2": 3}, {"line_3": 1}, {"line_9": 1}):
         visitor.post("return", reason="other", **lines)
         assert visitor.response.status_code in {409, 422}
