@@ -17,7 +17,7 @@ from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
-from orderwright.domain.process import DelayEmailPrepared, StepSucceeded
+from orderwright.domain.process import CommentAdded, DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.order_problems import Item, Rule, items_of, order_rules
 from orderwright.domain.process.shop_connection import ParcelReported, ShopOrderRead
 
@@ -29,7 +29,7 @@ ROUTINE_EVENTS = frozenset(
         *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
-        *(ShopOrderRead, ParcelReported),
+        *(ShopOrderRead, ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

@@ -2,6 +2,7 @@
 
 from orderwright.domain.process.events import (
     AttentionDismissed,
+    CommentAdded,
     DelayEmailPrepared,
     MoneyOwedSettled,
     OutsideRefundApproved,
@@ -36,6 +37,7 @@ __all__ = [
     "AUTHORIZATION",
     "LIST_RECHECK",
     "AttentionDismissed",
+    "CommentAdded",
     "DelayEmailPrepared",
     "MoneyOwedSettled",
     "OrderStreamEvent",

@@ -142,6 +142,17 @@ class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
         return f"{self.item} dismissed from the needs-attention list"
 
 
+class CommentAdded(TimelineEvent, frozen=True, kw_only=True):
+    """A staff member commented on the order. The comment is for other staff and does not affect processing."""
+
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return "comment added"
+
+
 class ShopChange(StrEnum):
     """What happened to an order in the shop after it was imported."""
 
@@ -256,6 +267,7 @@ ProcessEvent = (
     StepEvent
     | DelayEmailPrepared
     | AttentionDismissed
+    | CommentAdded
     | OutsideRefundApproved
     | MoneyOwedSettled
     | ShopChangeDetected

@@ -17,6 +17,7 @@ from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
 from orderwright.domain.process.events import (
     AttentionDismissed,
+    CommentAdded,
     Debt,
     DelayEmailPrepared,
     MoneyOwedSettled,
@@ -161,6 +162,8 @@ def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: C
             return replace(process, delay_email=event)
         case AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
+        case CommentAdded():
+            return process
         case ShopChangeDetected():
             return replace(process, shop_changes=(*process.shop_changes, event))
         case OutsideRefundApproved():

@@ -18,7 +18,7 @@ ALLOWED_AFTER_CLOSE = {
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
-    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved"),
+    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
 }
 _DELIVERY = {"Delivered", "Undelivered"}

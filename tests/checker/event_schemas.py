@@ -310,6 +310,7 @@ SHAPES |= {
 }
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
+    "CommentAdded": _DECIDED_2,
     "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
     "ShopChangeDetected": {
         "change": "nonblank",

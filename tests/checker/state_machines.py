@@ -536,7 +536,13 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR
     for event in events:
         if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"}:
             continue
-        if event.type in {"ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"}:
+        if event.type in {
+            "ShopOrderRead",
+            "ShopRefundRecorded",
+            "ParcelReported",
+            "ShopConflictDetected",
+            "CommentAdded",
+        }:
             continue
         if event.type in {"RecoveryRequested", "RecoveryChecked", "DelayEmailPrepared"} or "CustomStep" in event.type:
             continue

@@ -17,6 +17,7 @@ from msgspec import structs
 
 from orderwright import CommandRefused, StepResult, application
 from orderwright import commands as c
+from orderwright.application.commands.add_comment import AddComment
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.payments import SyncPayment
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
@@ -181,6 +182,7 @@ ROWS = [
         c.CollectPayment("o1", how="elsewhere"),
         {"how": "written_off"},
     ),
+    Row(picking, AddComment("o1", note="called"), {"note": "called again"}),
     Row(then(picking, c.HoldOrder("o1")), c.DismissItem("o1", item="hold-1", note="seen"), {"item": "hold-2"}),
     Row(
         then(paid_by_gift_card, c.CancelOrder("o1")),
