@@ -14,12 +14,14 @@ from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.projections.order_timeline import summarize
+from orderwright.application.queries.display_formatting import spaced
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.order_status import (
     BlockingReason,
     describe_backorder,
     describe_custom_steps,
     describe_holds,
+    describe_outcome,
     describe_status,
 )
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes
@@ -28,6 +30,7 @@ from orderwright.domain.custom_steps.events import CustomStepReturned, CustomSte
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import OrderClosed, OutcomeCorrected
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
@@ -148,7 +151,7 @@ class OrderDetailQuery:
             summary=summary,
             view=view,
             lines=require_placed(view).ordered_lines(),
-            events=[_event(event, keys if personal_data else None, tokens=tokens) for event in events],
+            events=[_event(event, summary, keys if personal_data else None, tokens=tokens) for event in events],
             runs=jobs,
             unpaid=owed,
             stall=stall,
@@ -191,12 +194,14 @@ def _past(last: RecordedEvent) -> BlockingReason:
     return BlockingReason("waits", f"This is the order as it was after event {last.position}, at", at=last.recorded_at)
 
 
-def _event(recorded: RecordedEvent, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
-    event = recorded.event
+def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
+    event, summary = recorded.event, summarize(recorded.event)
+    if isinstance(event, OrderClosed | OutcomeCorrected) and event.outcome == order.outcome:
+        summary = summary.replace(spaced(event.outcome), describe_outcome(event.outcome, order.parcel_details))
     return OrderEvent(
         recorded=recorded,
         stream=decode_id(recorded.stream),
         type=type(event).__name__,
-        summary=summarize(event),
+        summary=summary,
         data=redacted(event) if keys is None else display_data(event, keys, tokens=tokens),
     )

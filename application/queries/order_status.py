@@ -66,14 +66,22 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
     result of `describe_holds`, `wait` that of `describe_custom_steps`, and `backorder` that of `describe_backorder`.
     """
+    work = [job for job in jobs if not _is_routine_tracking(order, job, now)]
     return (
         _stuck(order, jobs, stalled, hold, unpaid=unpaid)
-        or _running(jobs, worker)
+        or _running(work, worker)
         or _blocked_by_breaker(jobs, breakers, now)
-        or _due(jobs, now)
+        or _due(work, now)
         or wait
         or _waiting(order, jobs, now, backorder)
     )
+
+
+def describe_outcome(outcome: str, parcels: Sequence[dict[str, Any]]) -> str:
+    """Return an outcome as display text. `partially_delivered` also covers orders whose parcels all arrived."""
+    if outcome == "partially_delivered" and not any(parcel["state"] in {"lost", "returned"} for parcel in parcels):
+        return "delivered, except for the cancelled units"
+    return spaced(outcome)
 
 
 def describe_holds(view: OrderView) -> BlockingReason | None:
@@ -140,6 +148,16 @@ def _stuck(
     )
 
 
+def _is_routine_tracking(order: OrderState, job: JobRow, now: datetime) -> bool:
+    """Return whether the job tracks a parcel in transit, without errors or delays."""
+    is_healthy = not job.last_error and now - job.due_at <= OVERDUE_AFTER
+    return is_healthy and job.key.step is Step.DELIVER and job.key.part in _in_transit(order)
+
+
+def _in_transit(order: OrderState) -> list[int]:
+    return [parcel["number"] for parcel in order.parcel_details if parcel["state"] == "handed_over"]
+
+
 def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
     for job in jobs:
         if job.state == "running":
@@ -197,14 +215,21 @@ def _waiting(
     if order.outcome is not None:  # a closed order does not wait for the checks of its cancelled labels
         jobs = [job for job in jobs if job.key.step is not Step.DELIVER]
     scheduled = sorted(
-        (job for job in jobs if job.due_at > now), key=lambda job: (job.key.step is Step.EXPIRE, job.due_at)
+        (job for job in jobs if job.due_at > now and not _is_routine_tracking(order, job, now)),
+        key=lambda job: (job.key.step is Step.EXPIRE, job.due_at),
     )
     if order.outcome is None and order.stage == "backordered":
         return backorder or BlockingReason("waits", _out_of_stock(order.units_backordered))
+    if (
+        order.outcome is None
+        and any(_is_routine_tracking(order, job, now) for job in jobs)
+        and all(job.key.step is Step.EXPIRE for job in scheduled)
+    ):
+        return BlockingReason("moves", f"In transit: parcel {', '.join(map(str, _in_transit(order)))}.")
     if scheduled:
         job = scheduled[0]
         return BlockingReason(
-            "waits", f"Scheduled to {_step(job)}.{_attempts_suffix(job)} Not before", _last_error(job), job.due_at
+            "waits", f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for", _last_error(job), job.due_at
         )
     if order.outcome is not None:
         return _closed(order.outcome, order.parcel_details)
@@ -216,7 +241,7 @@ def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:
     if any(parcel["state"] == "handed_over" for parcel in parcels):
         message = f"The goods are in transit. A worker corrects the outcome ({spaced(outcome)}) on delivery."
         return BlockingReason("waits", message)
-    return BlockingReason("ended", f"Finished ({spaced(outcome)}): no further steps.")
+    return BlockingReason("ended", f"Finished ({describe_outcome(outcome, parcels)}): no further steps.")
 
 
 def _step(job: JobRow) -> str:

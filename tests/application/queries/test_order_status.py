@@ -58,7 +58,27 @@ def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
 def test_scheduled_job_ignores_the_breaker() -> None:
     later = NOW + timedelta(hours=1)
     status = describe_status(FakeOrder(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
-    assert (status.tone, status.message, status.at) == ("waits", "Scheduled to buy a shipping label. Not before", later)
+    assert (status.tone, status.message, status.at) == ("waits", "Next step: buy a shipping label. Planned for", later)
+
+
+def test_a_parcel_is_in_transit_unless_its_tracking_fails_or_is_overdue() -> None:
+    order = FakeOrder(parcel_details=[{"number": 1, "state": "handed_over"}])
+    track = LABEL._replace(key=LABEL.key._replace(step=Step.DELIVER, part=1), due_at=NOW + timedelta(hours=1))
+    closed = replace(OPEN, state=State.CLOSED)
+    for job in (track, track._replace(due_at=NOW), track._replace(due_at=NOW, state="running")):
+        assert status_of(job, order=order, breaker=closed) == ("moves", "In transit: parcel 1.")
+    for job in (track._replace(last_error="timeout"), track._replace(due_at=NOW - timedelta(hours=1))):
+        assert status_of(job, order=order, breaker=closed)[0] == "waits"
+
+
+def test_an_order_is_partially_delivered_only_if_a_parcel_did_not_arrive() -> None:
+    for state, outcome in (
+        ("stood_down", "delivered, except for the cancelled units"),
+        ("lost", "partially delivered"),
+    ):
+        parcels = [{"number": 1, "state": "delivered"}, {"number": 2, "state": state}]
+        order = FakeOrder(outcome="partially_delivered", parcel_details=parcels)
+        assert status_of(order=order)[1] == f"Finished ({outcome}): no further steps."
 
 
 def test_unpaid_shipment_needs_an_operator() -> None:
