@@ -15,8 +15,9 @@ T = TypeVar("T")
 class OrderFilter:
     """Conditions that a listed order must meet. None matches every order.
 
-    `prefix` (of the order ID) and `sku` are encoded IDs. `customers` are pseudonyms. `stuck` selects
-    orders that need an operator.
+    `prefix` (of the order ID), `order_ids` and `sku` are encoded IDs. `customers` are pseudonyms. `stuck` selects
+    orders that need an operator, and `backordered` those with any backordered unit, whatever their stage. `revenue_in`
+    selects the orders in that currency that were not cancelled completely.
     """
 
     stage: str | None = None
@@ -29,6 +30,9 @@ class OrderFilter:
     sku: str | None = None
     placed_from: datetime | None = None
     placed_before: datetime | None = None
+    order_ids: Sequence[str] | None = None
+    backordered: bool = False
+    revenue_in: str | None = None
 
 
 class ListedOrder(NamedTuple):
@@ -105,6 +109,14 @@ class AttentionRow(NamedTuple):
     amount: int | None
     currency: str | None
     dead_letter_id: int | None
+
+
+class PeriodTotal(NamedTuple):
+    """A period's orders in one currency. `revenue` omits cancelled orders, and is None if there are no others."""
+
+    currency: str
+    orders: int
+    revenue: int | None
 
 
 class Rate(NamedTuple):
@@ -187,6 +199,9 @@ class ReadModels(Protocol):
     def page(
         self, wanted: OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
     ) -> list[ListedOrder]: ...
+    def search(self, number: str | None, tracking: Sequence[str], *, limit: int) -> list[tuple[str, str]]: ...
+    def period_totals(self, start: datetime, end: datetime) -> list[PeriodTotal]: ...
+    def count_backordered(self) -> int: ...
     def get_order(self, order_id: str) -> OrderSummary | None: ...
     def stock(
         self,

@@ -12,6 +12,7 @@ from orderwright.application.projections.query_interface import (
     ReadModels,
     Total,
 )
+from orderwright.application.queries.order_search import Matches, search_orders
 from orderwright.domain.id_encoding import decode_id
 
 PAGE = 500
@@ -66,6 +67,10 @@ class OrderListQuery:
                 return
             limit -= len(page)
             before = page[-1].summary.placed_position
+
+    def search(self, text: str) -> Matches:
+        """Return the orders with this tracking number, or with this number in their ID."""
+        return search_orders(self.models.on_primary(), text)
 
     def customers_by_email(self, email: str) -> list[str]:
         """Return the pseudonyms that used this address, for `OrderFilter.customers`."""

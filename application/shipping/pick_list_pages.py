@@ -11,6 +11,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from operator import attrgetter
 from typing import Literal, NamedTuple
 
@@ -42,6 +43,7 @@ class PickListFilter:
     sku: str | None = None
     personalized: bool | None = None
     packed: bool | None = None
+    due_before: datetime | None = None
 
 
 class ListedParcel(NamedTuple):
@@ -79,6 +81,7 @@ class _Keys(NamedTuple):
             and wanted.service in {None, self.service}
             and wanted.personalized in {None, self.personalized}
             and wanted.packed in {None, self.packed}
+            and (wanted.due_before is None or 0 < self.due < wanted.due_before.timestamp())
             and (wanted.sku is None or wanted.sku.casefold() in self.skus)
         )
 
@@ -119,6 +122,13 @@ class PickListPages:
                 views |= {view.order_id: view for view in self._load(unread)}
         parcels = [self._parcel(views[keys.order_id], keys.number, reveal=reveal) for keys in shown]
         return PickListPage(parcels, len(matches), current, pages)
+
+    def counts(self, *filters: PickListFilter) -> list[int]:
+        """Return the number of parcels that match each filter."""
+        with self._lock:
+            listed = self._refresh()
+            known = [keys for order_id, parcel in listed if (keys := self._keys[order_id].get(parcel))]
+        return [sum(keys.matches(wanted) for keys in known) for wanted in filters]
 
     def _refresh(self) -> list[tuple[str, int]]:
         """Reload the orders that changed, and return the read model's parcels, oldest first."""

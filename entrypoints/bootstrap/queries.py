@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.reconciliation import ReconciliationQuery
     from orderwright.application.queries.shop_status import ShopStatus
     from orderwright.application.queries.stock import StockQuery
+    from orderwright.application.reports.shop_day import ShopDay
     from orderwright.application.returns.queries import ReturnsQuery
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
@@ -132,6 +133,11 @@ class Queries:
         from orderwright.application.shipping.pick_list_pages import PickListPages
 
         return PickListPages(self.pick_list, self._storage.store().order_versions)
+
+    def shop_day(self) -> "ShopDay":
+        from orderwright.application.reports.shop_day import shop_day
+
+        return shop_day(self._storage.read_models(), self.pick_list_pages, self.now(), self._settings.zone)
 
     @property
     @once

@@ -7,11 +7,12 @@ match. This module therefore writes the query so that PostgreSQL uses the index 
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
+from datetime import datetime
 from typing import Any
 
 from psycopg.sql import SQL, Composable, Composed, Literal
 
-from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN, PAYMENTS, STAGES
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load
@@ -35,6 +36,9 @@ _CONDITIONS: Mapping[str, SQL] = {
     "hold": SQL("s.holds <> '{}' AND %(hold)s = ANY (s.holds)"),
     "prefix": SQL("s.order_id >= %(prefix)s AND s.order_id < %(prefix)s || '~'"),  # '~' sorts after any ID character
     "customers": SQL("s.customer_id = ANY (%(customers)s::text[])"),
+    "order_ids": SQL("s.order_id = ANY (%(order_ids)s::text[])"),
+    "backordered": SQL("s.units_backordered > 0 AND s.outcome IS NULL"),
+    "revenue_in": SQL("s.currency = %(revenue_in)s AND s.fulfillment <> 'cancelled'"),
     "sku": SQL(  # a lookup per order avoids a join with all orders for the SKU
         "(SELECT true FROM order_articles_v1 a WHERE a.sku = %(sku)s AND a.placed_position = s.placed_position)"
     ),
@@ -48,10 +52,7 @@ def statements(
     connection: Connection, criteria: OrderFilter, *, limit: int, before: int | None, stalled: bool
 ) -> Iterator[Statement]:
     """Yield (statement, arguments) pairs. A second pair is the fallback if the first does not fill a page."""
-    parameters = {**asdict(criteria), "before": before, "oldest": None}
-    if criteria.placed_from or criteria.placed_before:
-        [(oldest, newest)] = connection.execute(_FRAGMENTS["period_positions"], parameters, prepare=False)
-        parameters |= {"oldest": oldest, "before": newest + 1 if before is None else min(before, newest + 1)}
+    parameters = _parameters(connection, criteria, before)
     filters = {name: parameters[name] for name in _CONDITIONS if parameters[name] is not None}
     arguments = {
         **parameters,
@@ -67,18 +68,39 @@ def statements(
         )
 
 
+def period_totals(connection: Connection, start: datetime, end: datetime) -> Statement:
+    """Return the statement that sums the orders of a period by currency."""
+    conditions = _all_of({"oldest", "before", "placed_from", "placed_before"})
+    parameters = _parameters(connection, OrderFilter(placed_from=start, placed_before=end), None)
+    return _FRAGMENTS["period_totals"].format(conditions=conditions), parameters
+
+
+def count_backordered() -> Statement:
+    """Return the statement that counts the orders of the `backordered` filter."""
+    return _subquery("count_in_stages", {"backordered"}), {"stages": list(OPEN)}
+
+
+def _parameters(connection: Connection, criteria: OrderFilter, before: int | None) -> dict[str, Any]:
+    """Return the filter values, with None for unused filters, and the positions that bound the period."""
+    parameters = {**asdict(criteria), "backordered": criteria.backordered or None, "before": before, "oldest": None}
+    if criteria.placed_from or criteria.placed_before:
+        [(oldest, newest)] = connection.execute(_FRAGMENTS["period_positions"], parameters, prepare=False)
+        parameters |= {"oldest": oldest, "before": newest + 1 if before is None else min(before, newest + 1)}
+    return parameters
+
+
 def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Sequence[Composed]]:
     if is_stuck:
         yield _subquery("with_order_items", filters), _subquery("with_live_items", filters, **_LIVE_ITEMS)
-    elif "customers" in filters:
-        yield (_subquery("few", filters.keys() - {"customers"}, narrow=_CONDITIONS["customers"]),)
+    elif narrowest := next((name for name in ("order_ids", "customers") if name in filters), None):
+        yield (_subquery("few", filters.keys() - {narrowest}, narrow=_CONDITIONS[narrowest]),)
     elif "sku" in filters:
         yield (_subquery("by_sku", filters.keys() - {"sku"}),)
     elif "prefix" in filters:
         narrow = _all_of({"prefix", "oldest", "before"} if "oldest" in filters else {"prefix"})
         yield (_subquery("latest", filters, narrow=narrow),)
         yield (_subquery("few", filters.keys() - {"prefix"}, narrow=narrow),)
-    elif filters.keys() & _STATUSES and "hold" not in filters:
+    elif filters.keys() & {*_STATUSES, "backordered"} and "hold" not in filters:
         yield (_by_status(filters),)
     else:
         yield (_subquery("newest", filters),)
@@ -86,9 +108,10 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
 
 def _by_status(filters: Mapping[str, Any]) -> Composed:
     """Build a subquery on the status index."""
+    possible = {**_STATUSES, "stage": OPEN} if "backordered" in filters else _STATUSES
     statuses = {
         name: Literal([value for value in values if filters.get(name, value) == value])
-        for name, values in _STATUSES.items()
+        for name, values in possible.items()
     }
     return _subquery("by_status", filters.keys() - _STATUSES, **statuses)
 

@@ -22,18 +22,21 @@ from orderwright.application.projections.query_interface import (
     ListedOrder,
     OrderFilter,
     OverdueRow,
+    PeriodTotal,
     Rate,
     StockRow,
     Total,
 )
 from orderwright.domain.process.promise_dates import Arrival, Place, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
+from orderwright.domain.streams import parse_stream
 from orderwright.infrastructure.postgres.database import Connection, Database
 from orderwright.infrastructure.postgres.event_rows import decode_rows
-from orderwright.infrastructure.postgres.projections.order_list import statements
+from orderwright.infrastructure.postgres.projections.order_list import count_backordered, period_totals, statements
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
+_SEARCH = load("order_list")["search"]
 _ATTENTION = {name: SQL(text.decode()) for name, text in load("attention").items()}
 
 
@@ -74,6 +77,28 @@ class ReadModelQueries:
                 if len(rows) == limit:
                     break
         return [ListedOrder(OrderSummary(*row[:-1]), row[-1]) for row in rows]
+
+    def search(self, number: str | None, tracking: Sequence[str], *, limit: int) -> list[tuple[str, str]]:
+        """Return (order ID, matched tracking number or "") for each matching event, newest first.
+
+        `number` is the numeric part of an order ID. The `tracking` numbers have only uppercase letters and digits.
+        """
+        arguments = {"number": number, "tracking": list(tracking), "limit": limit}
+        with self._connection() as connection:
+            rows = connection.execute(_SEARCH, arguments, prepare=False)
+            return [(parse_stream(stream)[1], matched) for stream, matched in rows]
+
+    def period_totals(self, start: datetime, end: datetime) -> list[PeriodTotal]:
+        """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
+        with self._connection() as connection:
+            rows = connection.execute(*period_totals(connection, start, end), prepare=False)
+            return [PeriodTotal(*row) for row in rows]
+
+    def count_backordered(self) -> int:
+        """Return the number of orders that have backordered units."""
+        with self._connection() as connection:
+            [(count,)] = connection.execute(*count_backordered(), prepare=False)
+            return int(count)
 
     def attention(
         self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool

@@ -84,3 +84,35 @@ ORDER BY i.placed_position DESC LIMIT %(limit)s)
 WHERE s.order_id = ANY (ARRAY(SELECT i.order_id FROM ({job_items}) AS i UNION ALL SELECT order_id FROM unknown_skus))
   AND {conditions}
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
+
+-- name: period_totals
+SELECT s.currency, count(*), (sum(s.total) FILTER (WHERE s.fulfillment <> 'cancelled'))::bigint
+FROM order_summary_v1 s WHERE {conditions}
+GROUP BY s.currency ORDER BY 2 DESC, 1
+
+-- name: count_in_stages
+SELECT count(*) FROM order_summary_v1 s WHERE s.stage = ANY (%(stages)s::text[]) AND {conditions}
+
+-- The newest events that match a search. The keys must equal the expressions of the indexes `events_by_order_number`
+-- and `events_by_tracking_number`. With `=` instead of BETWEEN, the planner could scan all events by position.
+-- name: search
+SELECT found.stream, found.tracking FROM (
+    (SELECT e.stream, e.position, '' AS tracking FROM (
+        SELECT stream, position, rtrim(coalesce(
+            substring(reverse(regexp_replace(stream, '%%..', '-', 'g')), '[0-9]{3,}'),
+            substring(reverse(regexp_replace(stream, '%%..', '-', 'g')), '[0-9]+')), '0') AS key
+        FROM events WHERE type = 'OrderPlaced') AS e
+    WHERE e.key BETWEEN rtrim(reverse(%(number)s::text), '0') AND rtrim(reverse(%(number)s::text), '0')
+    ORDER BY e.key DESC, e.position DESC LIMIT %(limit)s)
+    UNION ALL
+    SELECT one.stream, one.position, t.key FROM unnest(%(tracking)s::text[]) AS t(key) CROSS JOIN LATERAL (
+        SELECT e.stream, e.position FROM (
+            SELECT stream, position,
+                left(upper(regexp_replace((data ->> 'tracking') COLLATE "C", '[^0-9A-Za-z]', '', 'g')), 100) AS key
+            FROM events
+            WHERE type IN ('LabelPurchased', 'TrackingNamed', 'TrackingCorrected', 'SentAnyway', 'ReturnLabelPurchased')
+        ) AS e
+        WHERE e.key BETWEEN left(t.key, 100) AND left(t.key, 100)
+        ORDER BY e.key DESC, e.position DESC LIMIT %(limit)s) AS one
+) AS found
+ORDER BY found.position DESC LIMIT %(limit)s

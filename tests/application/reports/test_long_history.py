@@ -161,6 +161,8 @@ def test_a_period_reads_no_older_rows(runtime, database, monkeypatch):
     queries["audit"] = runtime.queries.audit_log.export(period.start, period.end)
     for others in ({}, {"stage": stage}, {"sku": "mug"}, {"prefix": prefix}):
         queries[f"orders {others}"] = runtime.queries.orders.find(OrderFilter(**dates, **others), limit=1000)
+    queries["search"] = map(runtime.queries.orders.search, ["2001", "1Z 999 AA1 01"])
+    queries["day"] = (runtime.queries.shop_day() for _ in range(1))
     rows_read, run = Counter(), psycopg.Connection.execute
 
     def count(node):
