@@ -64,10 +64,10 @@ def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDri
     user.expand("Filters")
     user.check("Needs attention")
     user.click_button("Apply filter")
-    assert "WEB-1" not in user.wait_for_text("dead letter of risk")
+    assert "WEB-1" not in user.wait_for_text("could not assess the fraud risk")
     user.click_link("WEB-2")
-    user.wait_for_text("Blocked: failed once to assess the fraud risk. An operator must review the dead letter.")
-    user.click_link("Review dead letter")
+    user.wait_for_text("Blocked: failed once to assess the fraud risk. An operator must review the failure.")
+    user.click_link("Review failure")
     user.wait_for_text("Retry preview")
     user.click_link("Retry")
     user.fill("their service is back", "Reason for retry")
@@ -204,6 +204,14 @@ def test_no_page_scrolls_horizontally_on_a_phone(phone: None, every_page: list[s
 def test_first_order_is_visible_on_a_phone(phone: None, every_page: list[str], user: DashboardDriver) -> None:
     user.visit("/orders")
     assert user.evaluate("document.querySelector('tbody tr').getBoundingClientRect().bottom") < 500
+
+
+def test_the_navigation_of_a_phone_has_one_row_and_a_system_menu(phone: None, user: DashboardDriver) -> None:
+    assert user.evaluate("document.querySelector('nav[aria-label=Shop]').offsetHeight") < 50
+    assert "Pipeline" not in user.text()
+    user.button("System").click()
+    user.click_link("Dead letters")
+    user.wait_for_text("Failed jobs and unreadable messages.")
 
 
 def test_warehouse_actions_work_on_a_phone(shop: Shop, phone: None, user: DashboardDriver) -> None:

@@ -130,7 +130,7 @@ def test_redirected_parcel_is_lost_and_dismissed_without_a_refund(shop, user):
 def test_resolution_shows_the_amount_that_it_records(shop, user):
     shop.process_orders("UNKNOWN", behavior=WRONG_AMOUNT_AUTHORIZED)
     user.click_link("Home")
-    user.click_link("Review dead letter", beside="UNKNOWN")
+    user.click_link("Review failure", beside="UNKNOWN")
     user.click_link("Resolve manually")
     user.fill("auth_1", "Provider reference")
     user.fill("seen at the provider" + Keys.ENTER, "How you verified this")

@@ -36,25 +36,30 @@ __all__ = [
     "email_description",
     "format_duration",
     "sentence",
+    "shop_words",
     "spaced",
     "status",
 ]
 
-NAVIGATION: Mapping[str, str] = {
+SHOP_PAGES: Mapping[str, str] = {
     "attention": "Home",
     "orders": "Orders",
     "warehouse": "Warehouse",
     "pack": "Pack",
     "returns": "Returns",
-    "dead_letters": "Dead letters",
-    "pipeline": "Pipeline",
     "stock": "Stock",
     "reports": "Reports",
+}
+SYSTEM_PAGES: Mapping[str, str] = {
+    "dead_letters": "Dead letters",
+    "pipeline": "Pipeline",
     "outgoing_webhooks": "Webhooks",
     "settings": "Settings",
     "users": "Users",
 }
+NAVIGATION: Mapping[str, str] = {**SHOP_PAGES, **SYSTEM_PAGES}
 """Navigation link titles by route name."""
+JOB_STATES: Mapping[str, str] = {"ready": "planned", "running": "in progress", "dead": "failed"}
 ADDRESS = (
     ("name", "Name", True),
     ("company", "Company", False),
@@ -173,12 +178,58 @@ _EVENTS = {
     "CustomStepSignaled": "Custom step outcome reported",
     "RefundPromised": "Refund approved",
     "RefundBounced": "Refund failed",
+    "RiskAssessed": "Fraud risk assessed",
+    "FulfillmentPlanned": "Shipment planned",
+    "FulfillmentCreated": "Parcel planned",
+    "AssignmentReduced": "Units removed from a parcel",
+    "AuthorizationStarted": "Payment authorization requested",
+    "Authorized": "Payment authorized",
+    "CaptureStarted": "Payment capture requested",
+    "Captured": "Payment captured",
+    "VoidStarted": "Payment release requested",
+    "Voided": "Payment released",
+    "LabelStarted": "Label requested",
+    "PickStarted": "Pick requested",
+    "HandOverStarted": "Carrier handover requested",
+    "HandOverRefused": "Carrier handover refused",
+    "StandDownRefused": "Parcel cancellation refused",
+    "TrackingNamed": "Tracking number entered",
+    "ReturnLabelCallStarted": "Return label requested",
+    "AttentionDismissed": "Problem dismissed",
+    "StepSucceeded": "Done",
+    "StepFailed": "Failed",
+    "StepRetried": "Retried",
+    "StepDiscarded": "Failure discarded",
+    "StepRestored": "Failure reopened",
+}
+_FAILED_JOB = re.compile(r"(?:Open |Blocked by a discarded )?dead letter of (?P<step>\w+)(?: step (?P<name>.+))?")
+_SHOP_WORDS = {
+    "Dead letter": "Failed step",
+    "Discarded dead letter": "Discarded failure",
+    "Open dead letter from ": "Could not process a message from ",
+    "the dead letter": "the failure",
+    "Circuit breaker": "Service paused",
+    "Queued: the next free worker will ": "Next step: ",
+    "In progress: a worker is trying to ": "In progress: trying to ",
+    "no worker has claimed the job": "processing is delayed",
+    "A worker corrects the outcome": "Orderwright corrects the outcome",
 }
 
 
 def status(name: str) -> str:
     """Return the display name of a stored status."""
     return _STATUSES.get(name) or spaced(name).lower()
+
+
+def shop_words(text: str) -> str:
+    """Reword a status or a problem for shop staff. The CLI and the API keep the technical terms of the runbook."""
+    if (job := _FAILED_JOB.fullmatch(text)) and job["step"] in STEPS:
+        step = STEPS[job["step"]]
+        step = step.replace("a custom step", f"the step {job['name']}") if job["name"] else step
+        return f"could not {step}" + (", and the failure was discarded" if text.startswith("Blocked") else "")
+    for technical, plain in _SHOP_WORDS.items():
+        text = text.replace(technical, plain)
+    return text
 
 
 def email_description(part: int, ordinal: int) -> str:

@@ -1,4 +1,4 @@
-"""The dashboard home page, which lists the problems that need an operator.
+"""The dashboard home page, which shows the shop's day and lists the problems that need an operator.
 
 The operator can dismiss a problem, or record a refund that staff made outside Orderwright.
 """
@@ -28,7 +28,14 @@ def index(context: RequestContext) -> Page:
         "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }
-    return Page("attention.html", data)
+    is_refresh = "X-Refresh" in context.request.headers  # the day costs more, so the browser refreshes it less often
+    return Page("attention.html", {**data, **({"today": None} if is_refresh else today(context).data)})
+
+
+def today(context: RequestContext) -> Page:
+    """Show only the figures of the shop's day."""
+    runtime = context.services.runtime
+    return Page("today.html", {"today": runtime.queries.shop_day(), "zone": runtime.settings.zone})
 
 
 def item_form(name: str, context: RequestContext, order_id: str) -> Page:
@@ -62,6 +69,7 @@ def _item(context: RequestContext, order_id: str) -> Item | None:
 
 ROUTES = (
     Route("/attention", "attention", Role.LOOK, index),
+    Route("/today", "today", Role.LOOK, today),
     *action_routes("/dismiss/<key:order_id>", "dismiss", dismiss, item_form),
     *action_routes("/settle/<key:order_id>", "settle", settle, item_form),
 )

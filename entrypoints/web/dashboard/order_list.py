@@ -1,10 +1,6 @@
-"""The dashboard's order list, which has the same filters as `orderwright orders list`, and its search box.
+"""The dashboard's order list, which has the filters of `orderwright orders list`, and its CSV export."""
 
-A search term may be a customer's email address. The search form therefore uses POST, which keeps the term out of URLs
-and logs.
-"""
-
-from contextlib import suppress
+import re
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
 
@@ -13,6 +9,7 @@ from werkzeug import Response
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
+from orderwright.application.queries.order_search import MAX_MATCHES
 from orderwright.application.time_input import parse_date, start_of_day
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
@@ -21,18 +18,16 @@ from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.web.dashboard.display_text import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.reports import csv_download
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
+from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.search import matching_lists
 
 PAGE_SIZE = 50
 MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
-MAX_PSEUDONYMS = 40
-"""Limit per email address. A guest has a separate pseudonym for each order."""
-MAX_EMAIL_LENGTH = 320
 
 
 def index(context: RequestContext) -> Page:
@@ -50,12 +45,27 @@ def index(context: RequestContext) -> Page:
         errors = field_errors(error)
     if revealed:
         context.services.users.log_data_access(context.user.actor, ["customer IDs in the order list"])
-    names = (*FILTERS, "id_prefix", "sku", "customer", "stuck", "from", "to", "reveal")
+    names = (
+        *FILTERS,
+        "id_prefix",
+        "sku",
+        "customer",
+        "number",
+        "revenue",
+        "backordered",
+        "stuck",
+        "from",
+        "to",
+        "reveal",
+    )
+    number = context.query_param("number")
     data = {
         "orders": orders,
         "params": {name: value for name in names if (value := context.query_param(name))},
         "filters": FILTERS,
         "errors": errors,
+        "other_lists": matching_lists(context, number) if number else {},
+        "match_limit": MAX_MATCHES if number and not queries.orders.search(number).is_complete else 0,
         "revealed": revealed,
         "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
         "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
@@ -87,6 +97,9 @@ def _criteria(context: RequestContext) -> OrderFilter:
     start, end = _midnight(context, "from"), _midnight(context, "to", days_later=1)
     if start and end and end <= start:
         raise CommandRefused("the end date must not be before the start date", field="to")
+    number, currency = context.query_param("number"), context.query_param("revenue")
+    if currency and not re.fullmatch("[A-Z]{3}", currency):
+        raise CommandRefused("the revenue filter must be a currency code, such as EUR")
     if customers and "@" in customers:  # orders in storage format 1 have the shop's customer ID, not a pseudonym
         if not context.has_role(Role.OPERATE):
             raise CommandRefused("searching by email address requires the `operate` role")
@@ -99,6 +112,9 @@ def _criteria(context: RequestContext) -> OrderFilter:
         stuck=context.query_param("stuck") is not None,
         placed_from=start,
         placed_before=end,
+        order_ids=context.services.runtime.queries.orders.search(number).order_ids if number else None,
+        backordered=context.query_param("backordered") is not None,
+        revenue_in=currency,
     )
 
 
@@ -117,53 +133,7 @@ def _one_of(context: RequestContext, name: str) -> str | None:
     return value
 
 
-def search(context: RequestContext) -> Redirect:
-    """Try the text as a slip's barcode, an order ID, a SKU, an order ID prefix and an email address, in that order."""
-    text = context.request.form.get("search", "").strip()
-    if not text:
-        return Redirect("", "orders")
-    if parcel := context.services.runtime.queries.pick_list.scan(text):
-        return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
-    for spelling in dict.fromkeys((text, text.upper(), text.removeprefix("#"))):
-        with suppress(CommandRefused):  # not a valid ID
-            if found := _by_id(context, spelling):
-                return found
-    if "@" not in text:
-        return Redirect("No order ID or SKU matches your search.", "orders", is_warning=True)
-    if not context.has_role(Role.OPERATE):
-        return Redirect("Searching by email address requires the operate role.", "orders", is_warning=True)
-    return _by_email(context, text)
-
-
-def find(context: RequestContext) -> Redirect:
-    """Find orders by email address only."""
-    return _by_email(context, context.request.form.get("email", "").strip())
-
-
-def _by_id(context: RequestContext, text: str) -> Redirect | None:
-    queries, encoded = context.services.runtime.queries, parse_id(text)
-    if queries.event_log.read_orders([encoded]):
-        return Redirect("", "order", {"order_id": text})
-    for name, criteria in (("sku", OrderFilter(sku=encoded)), ("id_prefix", OrderFilter(prefix=encoded))):
-        if list(queries.orders.find(criteria, limit=1)):
-            return Redirect("", "orders", {name: text})
-    return Redirect("", "stock", {"sku": text}) if queries.stock.levels(sku=encoded, limit=1) else None
-
-
-def _by_email(context: RequestContext, email: str) -> Redirect:
-    """The result reveals who is a customer, so the search is recorded in the access log."""
-    if not email or len(email) > MAX_EMAIL_LENGTH:
-        raise CommandRefused("must be a complete email address", field="email")
-    context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
-    pseudonyms = context.services.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
-    if not pseudonyms:
-        return Redirect("No orders found for this email address.", "orders", is_warning=True)
-    return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
-
-
 ROUTES = (
     Route("/orders", "orders", Role.LOOK, index),
     Route("/orders.csv", "export", Role.LOOK, export),
-    Route("/search", "search", Role.LOOK, search, "POST"),
-    Route("/find", "find", Role.OPERATE, find, "POST"),
 )

@@ -7,23 +7,25 @@ Amounts are in the currency's minor unit, such as cents.
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import timedelta
 from enum import StrEnum
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 import orjson
 from werkzeug import Request
 
 from orderwright.application.amounts import parse_decimal_or_minor_units, parse_major_units
+from orderwright.application.commands.add_comment import AddComment
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.payments import Collection, CollectPayment, RefundOrder
 from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.display_formatting import format_money
-from orderwright.application.queries.order_detail import OrderDetail, OrderEvent
+from orderwright.application.queries.order_detail import OrderDetail
 from orderwright.application.queries.order_edits import edit_summaries, line_changes, second_payments
+from orderwright.application.queries.order_status import describe_outcome
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
@@ -39,16 +41,14 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps.progress import tasks
-from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.hold_descriptions import hold_label
-from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
 from orderwright.domain.process.surplus import cancelled_surplus
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
-from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration, spaced, status
+from orderwright.entrypoints.web.dashboard.display_text import spaced, status
 from orderwright.entrypoints.web.dashboard.form_parsing import (
     choice,
     lines,
@@ -59,6 +59,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.timeline import timeline
 
 MAX_DEAD_LETTERS = 10
 EXTERNAL_EVENTS = {
@@ -67,13 +68,13 @@ EXTERNAL_EVENTS = {
     "RefundedExternally": "Refund",
     "ExternalRefundFailed": "Failed refund",
 }
-_STATUSES = ("stage", "payment", "fulfillment", "risk", "outcome", "cancel_reason")
+_STATUSES = ("stage", "payment", "fulfillment", "risk", "cancel_reason")
 _AMOUNTS = ("total", "authorized", "voided", "captured", "refunded")
 _COUNTS = ("units", "units_backordered", "units_cancelled", "units_shipped", "units_delivered")
 ADDRESS = ("name", "company", "street", "street2", "postal_code", "city", "region", "country")
 
 _COLLECTIONS = {
-    Collection.AGAIN: ("A worker will try to charge the customer.", "Charge the customer"),
+    Collection.AGAIN: ("Orderwright will try to charge the customer.", "Charge the customer"),
     Collection.ELSEWHERE: ("Recorded as paid elsewhere.", "Mark as paid elsewhere"),
     Collection.WRITTEN_OFF: ("The unpaid amount is written off.", "Write off the unpaid parcels"),
 }
@@ -96,6 +97,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "changes": changes(before, order) if as_of else [],
         "actions": [] if as_of else _possible_actions(order),
         "cancelled": by_line(as_ordered(require_placed(view).bundles, view.order.cancelled)),
+        "returned": _returned(view),
         "claimable": [
             number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
         ],
@@ -110,7 +112,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "dead_letters": []
         if as_of
         else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True),
-        "timeline": list(timeline(current.events)),
+        "timeline": list(timeline(current)),
         "revealed": revealed,
         "customer": order.person if revealed else None,
     }
@@ -214,6 +216,14 @@ def _edited_out(view: OrderView) -> Counter[int]:
     return by_line(as_ordered(require_placed(view).bundles, view.order.edited_out))
 
 
+def _returned(view: OrderView) -> Counter[int]:
+    """Return the quantities that came back, by line. A bundle's line counts the bundles that came back complete."""
+    received = sum((item.received() for item in view.returns.billed().values()), Counter[int]())
+    return received + Counter(
+        {bundle.line.number: bundle.whole_in(received) for bundle in require_placed(view).bundles}
+    )
+
+
 def _line_amounts(order: OrderDetail) -> dict[int, int]:
     """Return each line's amount without the order's tax and discount, and without the units that edits removed."""
     removed, amounts = _edited_out(order.view), {}
@@ -265,6 +275,7 @@ def _fields(order: OrderDetail) -> dict[str, str]:
 def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     summary, person = order.summary, order.person
     yield from ((name, status(value)) for name in _STATUSES if (value := getattr(summary, name)))
+    yield "outcome", summary.outcome and describe_outcome(summary.outcome, summary.parcel_details)
     yield from ((name, getattr(summary, name)) for name in _COUNTS)
     yield "holds", ", ".join(map(hold_label, order.view.order.holds.values()))
     yield from ((f"step {task.label}", status(task.run.status)) for task in tasks(order.view))
@@ -295,45 +306,6 @@ def _parcel_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
         yield name, status(parcel["state"])
         yield from ((f"{name} {field}", parcel.get(field)) for field in ("warehouse", "units", "carrier", "tracking"))
         yield f"{name} pending request", spaced(order.view.fulfillments[parcel["number"]].open or "")
-
-
-class Row(NamedTuple):
-    """`duration` is "took ..." if the event ends an external call, and otherwise the time since the previous event."""
-
-    event: OrderEvent
-    description: str
-    duration: str
-
-
-def timeline(events: Sequence[OrderEvent]) -> Iterator[Row]:
-    """Yield one row per event, oldest first. A request and its result share an idempotency key."""
-    started: dict[str, datetime] = {}
-    previous = events[0].recorded.recorded_at
-    for event in events:
-        at, key = event.recorded.recorded_at, event.data.get("key", "")
-        if key in started:
-            duration = f"took {_format(at - started.pop(key))}"
-        else:
-            duration = f"+{_format(at - previous)}" if at - previous >= timedelta(milliseconds=1) else ""
-        if key and event.type.endswith("Started"):
-            started[key] = at
-        previous = at
-        yield Row(event, _describe(event), duration)
-
-
-def _format(duration: timedelta) -> str:
-    seconds = duration.total_seconds()
-    if seconds < 1:
-        return f"{seconds * 1000:.0f} ms"
-    return f"{seconds:.1f} s" if seconds < 60 else format_duration(seconds)
-
-
-def _describe(entry: OrderEvent) -> str:
-    event = entry.recorded.event
-    if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
-        outcome = f"not sent ({code})" if (code := event.unsent_reason()) else "sent"
-        return f"email {outcome}: {email_description(event.part, event.ordinal)}"
-    return entry.summary
 
 
 class RefundScope(StrEnum):
@@ -420,6 +392,13 @@ def address(context: RequestContext, order_id: str) -> Redirect:
     return _submit(context, command, "Unshipped units will go to the new address.")
 
 
+def comment(context: RequestContext, order_id: str) -> Redirect:
+    """Add a comment, and return to the order with personal data shown if it was shown before."""
+    command = AddComment(order_id, note=context.request.form.get("note", ""))
+    values = {"order_id": order_id, "reveal": 1 if "reveal" in context.request.form else None}
+    return run_command(context, command, Redirect("Comment added.", "order", values))
+
+
 def parcel(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Record a parcel as delivered, lost or returned."""
     outcome = choice(context.request, "outcome", DeliveryOutcome)
@@ -472,5 +451,6 @@ ROUTES = (
     *action_routes("/refund/<key:order_id>", "refund", refund, action_form),
     *action_routes("/collect/<key:order_id>", "collect", collect, action_form),
     *action_routes("/address/<key:order_id>", "address", address, action_form),
+    *action_routes("/comment/<key:order_id>", "comment", comment, action_form),
     *action_routes("/parcel/<int:number>/<key:order_id>", "parcel", parcel, action_form),
 )

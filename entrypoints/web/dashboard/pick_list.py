@@ -17,6 +17,7 @@ _CHOICES = {
     "service": [str(service) for service in Service],
     "personalized": ["yes", "no"],
     "packed": ["yes", "no"],
+    "late": ["yes"],
     "sort": [prefix + key for key in SORT_KEYS for prefix in ("", "-")],
 }
 
@@ -68,6 +69,7 @@ def requested_page(context: RequestContext, *, reveal: bool = False) -> PickList
         sku=params.get("sku"),
         personalized=flags.get(params.get("personalized", "")),
         packed=flags.get(params.get("packed", "")),
+        due_before=context.services.runtime.queries.now() if "late" in params else None,
     )
     sort, number = params.get("sort", "placed"), int(params.get("page", "1"))
     return context.services.runtime.queries.pick_list_pages.page(

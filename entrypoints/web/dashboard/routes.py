@@ -15,6 +15,7 @@ from orderwright.entrypoints.web.dashboard import (
     pipeline_overview,
     reports,
     returns,
+    search,
     settings_and_users,
     shipping,
     stock,
@@ -31,6 +32,7 @@ class OrderIdConverter(BaseConverter):
 ROUTES = (
     *needs_attention.ROUTES,
     *order_list.ROUTES,
+    *search.ROUTES,
     *orders.ROUTES,
     *order_edit.ROUTES,
     *shipping.ROUTES,

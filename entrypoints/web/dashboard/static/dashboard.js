@@ -15,7 +15,8 @@ function addTimeTooltips(root) {
   }
 }
 
-const isInUse = (section) => section.contains(document.activeElement) || section.querySelector("details[open]") || !getSelection().isCollapsed;
+const hasDraft = (section) => [...section.querySelectorAll(".comment [name=note]")].some((input) => input.value);
+const isInUse = (section) => section.contains(document.activeElement) || hasDraft(section) || section.querySelector("details[open]") || !getSelection().isCollapsed;
 
 async function refresh(section) {
   if (document.hidden || isInUse(section)) return;
@@ -29,7 +30,8 @@ async function refresh(section) {
 
 async function autoRefresh(section) {
   // The first refresh after an action comes sooner, to show what the workers did with it.
-  for (let delay = document.querySelector(".flash") ? 1000 : REFRESH_INTERVAL_MS; ; delay = REFRESH_INTERVAL_MS) {
+  const interval = Number(section.dataset.intervalMs ?? REFRESH_INTERVAL_MS);
+  for (let delay = document.querySelector(".flash") ? 1000 : interval; ; delay = interval) {
     await sleep(delay);
     try { await refresh(section); } catch { /* retry at the next interval */ }
   }

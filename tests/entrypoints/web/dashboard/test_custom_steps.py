@@ -132,7 +132,7 @@ def test_a_confirmed_skip_does_not_skip_the_undo_of_a_later_cancellation(pipelin
     execute(pipeline, CancelOrder("o2"))
     assert "Undo the step laser-engraving of parcel 1" in staff.page("/order/o2").text
     assert "A retry would undo the step laser-engraving" in staff.page("/dead-letter/1").text
-    assert "Open dead letter of undo step laser-engraving" in staff.page("/attention").text
+    assert "Could not undo the step laser-engraving" in staff.page("/attention").text
     assert all(part in staff.page("/pipeline").text for part in ("The custom step erp", "Undo a custom step"))
 
     changed = staff.confirm(review)

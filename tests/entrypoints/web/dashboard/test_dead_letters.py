@@ -37,7 +37,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresShop, admi
 def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresShop, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Assess the fraud risk dead 1" in page
+    assert "Assess the fraud risk failed 1" in page
     assert "Retry requested" in admin.follow(admin.submit("/order/o1", "/retry/", note="fixed"))
     drive(shop, lambda: shop.closed("o1"))
 

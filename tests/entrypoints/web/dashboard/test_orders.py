@@ -122,9 +122,9 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresShop, admin: Browser
     page = admin.page("/order/dead").text
     assert "Blocked: failed once to assess the fraud risk" in page
     assert "nonsense" in page
-    assert "Queued: the next free worker will assess the fraud risk" in admin.page("/order/new").text
+    assert "Next step: assess the fraud risk" in admin.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
-    assert "Waiting for 1 h to assess the fraud risk: no worker has claimed the job" in admin.page("/order/new").text
+    assert "Waiting for 1 h to assess the fraud risk: processing is delayed" in admin.page("/order/new").text
 
 
 def test_order_page_shows_an_open_circuit_breaker(shop: PostgresShop, runtime: Runtime, admin: Browser) -> None:
@@ -218,7 +218,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
         "/parcel/1/o1",
         "/shipped/1/o1",
     ]
-    assert "email sent: parcel 1 shipped" in page
+    assert "Email sent parcel 1 shipped" in page
     rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount_major="many")
     assert rejected.status_code == 409
     assert "Refund requested" in admin.follow(
@@ -281,7 +281,7 @@ def test_one_search_box_finds_orders_prefixes_and_skus(shop, database, admin):
     catch_up(database)
     targets = {" w-1 ": "/order/W-1", "#W-12": "/order/W-12", "W-": "/orders?id_prefix=W-", "cup": "/orders?sku=cup"}
     assert {text: admin.post("/search", {"search": text}).headers["Location"] for text in targets} == targets
-    assert "No order ID or SKU matches" in admin.follow(admin.post("/search", {"search": "x" * 100}))
+    assert "No order ID, tracking number or SKU matches" in admin.follow(admin.post("/search", {"search": "x" * 100}))
 
 
 def test_date_range_is_inclusive_and_applies_to_the_export(shop, database, admin, make_dashboard):

@@ -27,7 +27,7 @@ def text(response):
 
 def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     assert "enter at least one unit" in text(admin.review("/order/o1", "/create-return/"))
-    admin.follow(admin.submit("/order/o1", "/create-return/", **{"line-1": "2"}))
+    assert "2 returned" not in admin.follow(admin.submit("/order/o1", "/create-return/", **{"line-1": "2"}))
     catch_up(database)
     fields = {"damaged-1": "1", "resolution": "refund"}
     assert "Fee: enter the amount in EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
@@ -37,6 +37,7 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     assert "Refund of EUR 17.50, after a fee of EUR 2.50" in admin.follow(admin.confirm(review))
     assert "already submitted" in admin.follow(admin.confirm(review))
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
+    assert "cup  2 returned" in admin.page("/order/o1").text.replace("\n", " ")
     assert "No approved returns" in admin.page("/returns?status=approved").text
 
 

@@ -1,0 +1,103 @@
+"""The dashboard's search box.
+
+A search term may be a customer's name or email address. The search form therefore uses POST, and only a term that
+matched an ID or a tracking number appears in a URL.
+"""
+
+from contextlib import suppress
+
+from orderwright.application.projections.query_interface import OrderFilter
+from orderwright.application.queries.audit_log import EMAIL_SEARCH
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
+
+MAX_PSEUDONYMS = 40
+"""Limit per email address. A guest has a separate pseudonym for each order."""
+MAX_EMAIL_LENGTH = 320
+
+
+def search(context: RequestContext) -> Redirect:
+    """Try the text as a slip's barcode, an order ID, a number, a SKU, an ID prefix and an email address, in turn."""
+    text = context.request.form.get("search", "").strip()
+    if not text:
+        return Redirect("", "orders")
+    if found := _exact_match(context, text) or _other_match(context, text):
+        return found
+    if "@" not in text:
+        return _not_found("No order ID, tracking number or SKU matches your search.")
+    if not context.has_role(Role.OPERATE):
+        return _not_found("Searching by email address requires the operate role.")
+    return _by_email(context, text)
+
+
+def find(context: RequestContext) -> Redirect:
+    """Find orders by email address only."""
+    return _by_email(context, context.request.form.get("email", "").strip())
+
+
+def matching_lists(context: RequestContext, text: str) -> dict[str, Redirect]:
+    """Return the lists that match the text as a SKU or an order ID prefix, by title."""
+    queries, lists = context.services.runtime.queries, {}
+    for spelling, encoded in _spellings(text).items():
+        if has_orders := any(queries.orders.find(OrderFilter(sku=encoded), limit=1)):
+            lists[f"Orders with the SKU {spelling}"] = Redirect("", "orders", {"sku": spelling})
+        if any(queries.orders.find(OrderFilter(prefix=encoded), limit=1)):
+            lists[f"Order IDs that start with {spelling}"] = Redirect("", "orders", {"id_prefix": spelling})
+        if not has_orders and queries.stock.levels(sku=encoded, limit=1):
+            lists[f"Stock of the SKU {spelling}"] = Redirect("", "stock", {"sku": spelling})
+    return lists
+
+
+def _exact_match(context: RequestContext, text: str) -> Redirect | None:
+    queries = context.services.runtime.queries
+    if parcel := queries.pick_list.scan(text):
+        return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
+    for spelling, encoded in _spellings(text).items():
+        if queries.event_log.read_orders([encoded]):
+            return Redirect("", "order", {"order_id": spelling})
+    return None
+
+
+def _other_match(context: RequestContext, text: str) -> Redirect | None:
+    """Open an order only if nothing else matches. Otherwise the user chooses from a list."""
+    lists = list(matching_lists(context, text).values())
+    if "@" not in text and (matches := context.services.runtime.queries.orders.search(text)).order_ids:
+        if lists or len(matches.order_ids) > 1 or not matches.is_complete:
+            return Redirect("", "orders", {"number": matches.term})
+        return Redirect("", "order", {"order_id": decode_id(matches.order_ids[0])})
+    return lists[0] if lists else None
+
+
+def _spellings(text: str) -> dict[str, str]:
+    """Return the IDs that the user may mean, with their encoded forms."""
+    spellings = {}
+    for spelling in (text, text.upper(), text.removeprefix("#")):
+        with suppress(CommandRefused):  # not a valid ID
+            spellings[spelling] = parse_id(spelling)
+    return spellings
+
+
+def _by_email(context: RequestContext, email: str) -> Redirect:
+    """The result reveals who is a customer, so the search is recorded in the access log."""
+    if not email or len(email) > MAX_EMAIL_LENGTH:
+        raise CommandRefused("must be a complete email address", field="email")
+    context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
+    pseudonyms = context.services.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
+    if not pseudonyms:
+        return _not_found("No orders found for this email address.")
+    return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
+
+
+def _not_found(message: str) -> Redirect:
+    return Redirect(message, "search_help", is_warning=True)
+
+
+ROUTES = (
+    Route("/search", "search", Role.LOOK, search, "POST"),
+    Route("/search-help", "search_help", Role.LOOK, lambda _context: Page("search.html")),
+    Route("/find", "find", Role.OPERATE, find, "POST"),
+)

@@ -1,0 +1,73 @@
+"""The rows of an order's timeline in the dashboard."""
+
+import re
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from orderwright.application.queries.order_detail import OrderDetail, OrderEvent
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import HoldPlaced, HoldReleased
+from orderwright.domain.process import CommentAdded, OrderView
+from orderwright.domain.process.events import StepEvent, StepFailed, StepSucceeded
+from orderwright.domain.process.job_descriptions import describe_job
+from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration, sentence, status
+
+
+class Row(NamedTuple):
+    """`duration` is "took ..." if the event ends an external call, and otherwise the time since the previous event."""
+
+    event: OrderEvent
+    title: str
+    description: str
+    duration: str
+
+
+def timeline(order: OrderDetail) -> Iterator[Row]:
+    """Yield one row per event, oldest first. A request and its result share an idempotency key."""
+    started: dict[str, datetime] = {}
+    previous = order.events[0].recorded.recorded_at
+    for event in order.events:
+        at, key = event.recorded.recorded_at, event.data.get("key", "")
+        if key in started:
+            duration = f"took {_format(at - started.pop(key))}"
+        else:
+            duration = f"+{_format(at - previous)}" if at - previous >= timedelta(milliseconds=1) else ""
+        if key and event.type.endswith("Started"):
+            started[key] = at
+        previous = at
+        yield Row(event, *_describe(order.view, event), duration)
+
+
+def _format(duration: timedelta) -> str:
+    seconds = duration.total_seconds()
+    if seconds < 1:
+        return f"{seconds * 1000:.0f} ms"
+    return f"{seconds:.1f} s" if seconds < 60 else format_duration(seconds)
+
+
+def _describe(view: OrderView, entry: OrderEvent) -> tuple[str, str]:
+    """Return the title and the description, without the keys and internal IDs that the event's data shows."""
+    event, title, text = entry.recorded.event, sentence(entry.type), entry.summary
+    if isinstance(event, StepEvent):
+        return _describe_step(view, event, title)
+    if isinstance(event, CommentAdded):
+        return title, f"by {event.by}"
+    if isinstance(event, HoldPlaced | HoldReleased):
+        return title, text.replace(event.reason, status(event.reason))
+    if key := entry.data.get("key"):
+        text = text.removesuffix(f", key {key}")
+    if text == title.lower():
+        return title, ""
+    return title, re.sub(rf"{re.escape(decode_id(view.order_id))}\+(?=[0-9])", "parcel ", text)
+
+
+def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:
+    if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
+        email, code = email_description(event.part, event.ordinal), event.unsent_reason()
+        return ("Email not sent", f"{email} ({status(code)})") if code else ("Email sent", email)
+    if isinstance(event, StepSucceeded) and event.step is Step.DELIVER:
+        return "Label not scanned", event.summary()
+    job = describe_job(view, JobKey(view.order_id, event.step, event.part, event.ordinal))
+    return title, f"could not {job}" if isinstance(event, StepFailed) else job
