@@ -130,7 +130,7 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     if order["paid_at_checkout"]:
         formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
         amounts.insert(1, "paid_at_checkout")
-    formatted["parcels"] = [{**parcel, "state": status_name(parcel["state"])} for parcel in order["parcels"]]
+    formatted |= _format_states(order)
     status = {"status": status_name(order["stage"]), "summary": order["why"]}
     if order["stalled"]:
         status["stalled"] = order["stalled"]
@@ -143,6 +143,16 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(order["attention"])
+
+
+def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the order's outcome and parcels with their stored states replaced by display text."""
+    from orderwright.application.queries.order_status import describe_outcome
+
+    return {
+        "outcome": order["outcome"] and describe_outcome(order["outcome"], order["parcels"]),
+        "parcels": [{**parcel, "state": status_name(parcel["state"])} for parcel in order["parcels"]],
+    }
 
 
 def _optional_columns(order: Mapping[str, Any]) -> Iterator[str]:
