@@ -46,6 +46,7 @@ def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
     result = run_script("\n".join(script), tmp_path, within_s=240)
     assert "EUR 24.90" in result.stdout
     assert "EUR 4.90" in result.stdout
+    assert "closed: delivered, except for the cancelled units" in result.stdout
     assert (tmp_path / ".orderwright").is_dir()
 
 
