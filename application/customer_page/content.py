@@ -82,6 +82,8 @@ def order_content(
     backordered = (backordered + by_line(rest_of_bundles(placed.bundles, units_of(view, +backordered)))) & unshipped
     process, currency = view.process, placed.total.currency
     outside = max(process.settled.get("outside", 0), process.shop.refunded)
+    # A connected order's debt is also settled if the customer never paid it or got the goods from the shop.
+    repaid = process.shop.refunded if process.shop.last_read else outside
     owed = sum(
         s.amount.amount for refund in view.payment.refunds.values() for s in refund.shares.values() if s.is_owed()
     )
@@ -106,7 +108,7 @@ def order_content(
             if not item.claim
         ],
         replacements=[decode_id(order_id) for order_id in view.returns.replacement_ids()],
-        refunded=Money(amount=refunded + outside, currency=currency),
+        refunded=Money(amount=refunded + repaid, currency=currency),
         refund_pending=Money(amount=owed, currency=currency),
     )
 

@@ -120,6 +120,7 @@ from orderwright.domain.payment.events import (
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.events import (
     AttentionDismissed,
+    CommentAdded,
     DelayEmailPrepared,
     MoneyOwedSettled,
     OutsideRefundApproved,
@@ -200,6 +201,7 @@ __all__ = [
     "CapturedExternally",
     "CheckRequested",
     "ClaimOpened",
+    "CommentAdded",
     "Component",
     "ContentsConfirmed",
     "CustomStepReturned",

@@ -226,6 +226,6 @@ def test_the_cli_does_not_advise_charging_for_a_duplicate_shipment(shop):
     shop.submit()
     shop.do(c.ShipParcel("o1", lines={1: 3}))
     shop.do(c.ShipParcel("o1", parcel=2))
-    text = describe(shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1})))
+    text = describe("shipped", shop.do(c.ShipParcel("o1", parcel=1, lines={1: 3, 2: 1})), dry_run=False)
     assert text.endswith("; decide what happens to the unpaid goods (orderwright attention list)")
     assert order_items(shop.view("o1"))[0].action.startswith("Take the goods back")

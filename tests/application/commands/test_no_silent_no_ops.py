@@ -37,6 +37,7 @@ INTERNAL = {
     "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
     "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
+    "SyncShopOrder": "Its data is the shop's order, and `tests/shops` checks that each change there has an effect.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
 
