@@ -97,10 +97,13 @@ class CustomerOrders:
     def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
         """Count the attempt before comparing, so that concurrent guesses cannot exceed the limit."""
         who = f"order:{order.view.order_id}"
-        if not order.postal_code or self.attempts.record_login_attempt(who, ATTEMPT_WINDOW) > MAX_ATTEMPTS:
+        if (
+            not order.postal_code
+            or (attempts := self.attempts.record_login_attempt(who, ATTEMPT_WINDOW)) > MAX_ATTEMPTS
+        ):
             return "locked"
         if not hmac.compare_digest(_normalize(text, order.person.ship_to.country).encode(), order.postal_code.encode()):
-            return "wrong"
+            return "wrong" if attempts < MAX_ATTEMPTS else "locked"
         self.attempts.discount_login_attempt(who)
         return "correct"
 
@@ -135,7 +138,7 @@ class CustomerOrders:
         view = order.view
         is_from_shop = require_placed(view).shop or view.process.shop.last_read  # that shop would not learn of it
         is_excluded = is_from_shop or view.returns.link or view.order.is_ending() or _is_too_late(view)
-        return self.settings.customer_cancellation and not is_excluded
+        return self.settings.customer_cancellation and view.has_unshipped_goods() and not is_excluded
 
     def cancel(self, order: OpenedOrder) -> None:
         """Cancel the whole order, never only what a concurrent shipment left. Raises `CommandRefused`."""
@@ -149,7 +152,7 @@ class CustomerOrders:
                 if effect.units == everything and self.handler.execute(command, actor=ACTOR, expect=effect):
                     return
             view = self.handler.load_order(view.order_id).view
-        if not view.order.is_ending() or view.handed_over():
+        if view.handed_over() or (view.has_unshipped_goods() and not view.order.is_ending()):
             raise CommandRefused("the order cannot be cancelled")
 
     def _has_expired(self, order: OpenedOrder) -> bool:

@@ -484,9 +484,7 @@ class Client:
         """Yield the seconds to pause after each poll, and finally the order. `AsyncClient` pauses without a thread."""
         is_met = _CONDITIONS.get(until) if isinstance(until, str) else until
         if is_met is None or iscoroutinefunction(is_met):
-            raise CommandRefused(
-                f"must be a function or one of {', '.join(_CONDITIONS)}; it cannot be async", field="until"
-            )
+            raise CommandRefused(f"must be a synchronous function or one of {', '.join(_CONDITIONS)}", field="until")
         deadline = time.monotonic() + (self._timeout if timeout is None else timeout)
         while True:
             try:

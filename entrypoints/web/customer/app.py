@@ -102,7 +102,7 @@ class CustomerApplication:
         if directory not in {"", self._url.path} or request.method not in {"GET", "HEAD", "POST"}:
             return self._message("not_found", 404)
         if asset := self._renderer.assets.get(name):
-            return Response(asset.content, mimetype=asset.media_type, headers={"Cache-Control": "max-age=3600"})
+            return Response(asset.content, mimetype=asset.media_type, headers={"Cache-Control": "max-age=60"})
         if not self._limit.allow(self._proxy.client_ip(request)):
             response = self._message("too_many_requests", 429)
             response.headers["Retry-After"] = str(RATE_WINDOW_S)

@@ -38,7 +38,7 @@ def test_the_loop_runs_during_a_blocked_call_and_polling_occupies_no_thread(data
                 reading = asyncio.create_task(client.get_order("1"))
                 assert not (await asyncio.wait([reading], timeout=0.01))[0]
             assert (await reading).status == "placed"
-            with pytest.raises(CommandRefused, match="cannot be async"):
+            with pytest.raises(CommandRefused, match="synchronous function"):
                 await client.wait_for("1", main)
         assert [event async for event in events] == []
         with pytest.raises(Misconfigured, match="closed"):

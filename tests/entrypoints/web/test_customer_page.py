@@ -170,7 +170,8 @@ def test_the_postal_code_guards_the_address_and_the_actions(site):
     assert not site.view("A-1").returns.by_number
 
     elsewhere = site.visit("A-1", customer_rate_limit=5)
-    assert all("does not match" in elsewhere.unlock("E1 6AN") for _ in range(4))
+    assert all("does not match" in elsewhere.unlock("E1 6AN") for _ in range(3))
+    assert "too many attempts" in elsewhere.unlock("E1 6AN")
     assert "too many attempts" in elsewhere.unlock()
     assert "Too many requests" in elsewhere.get()
     proxied = {"headers": {"X-Forwarded-For": "192.0.2.1"}, "environ_base": {"REMOTE_ADDR": "127.0.0.1"}}
