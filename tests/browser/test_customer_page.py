@@ -38,7 +38,8 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             "ORDERWRIGHT_CUSTOMER_URL": f"http://127.0.0.1:{port}",
             "ORDERWRIGHT_CUSTOMER_LINK_KEYS": "k" * 32,
         }
-        program = Program(tmp_path, {"DATABASE_URL": database, **settings})
+        (tmp_path / "customer").mkdir()  # the shop's own web process writes a log of the same name
+        program = Program(tmp_path / "customer", {"DATABASE_URL": database, **settings})
         with (
             program.running("web", "--serve", "customer", "--port", port) as web,
             open_shop(tmp_path, database, settings) as shop,
@@ -76,4 +77,4 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
 
             browser.get(link[:-1])
             check_page("This link does not work")
-            assert link[-32:-1] not in "".join(log.read_text() for log in tmp_path.glob("*.log")) != ""
+            assert link[-32:-1] not in "".join(log.read_text() for log in tmp_path.rglob("*.log")) != ""

@@ -65,7 +65,8 @@ ORDERS = {
 }
 OPEN, LOST = ("OPEN", "OPEN-GUEST"), ("LOST", "LOST-GUEST", "LOST-CANCELLED")
 EARLY = tuple(name for name in ORDERS if name not in {*OPEN, *LOST, "NEW"})
-_SIMULATOR = {**dict.fromkeys(BEHAVIOUR, 0.0), "latency": {}, "faults": {}, "inquiry_ttl_s": 10**7}
+_NO_SHARES = {name: 0.0 for name, value in BEHAVIOUR.items() if not isinstance(value, bool)}
+_SIMULATOR = {**_NO_SHARES, "latency": {}, "faults": {}, "inquiry_ttl_s": 10**7}
 _SETTINGS = {
     "backorder_recheck_s": "1",
     "call_deadline_s": "20",
