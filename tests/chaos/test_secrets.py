@@ -40,6 +40,7 @@ SECRETS: Mapping[str, str] = {
     "service_token": "canary-of-the-gateway",
     "etcd_password": "canary-of-etcd",
     "api_token": "canary-of-the-api",
+    "customer_link_keys": "canary-of-the-customer-links-32-characters",
     "easypost_api_key": "EZTKcanaryOfEasyPost",
     "easypost_webhook_secret": "canary-of-easypost-webhooks",
     "outbox_url": f"postgresql://somebody:canary-of-outbox@{UNREACHABLE}/shop",
