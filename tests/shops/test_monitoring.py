@@ -7,7 +7,7 @@ from werkzeug.test import Client
 
 from orderwright.application.breakers.model import State
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.errors import OrderwrightError
+from orderwright.domain.errors import BreakerOpen, OrderwrightError
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.web import metrics_application
@@ -73,6 +73,15 @@ def test_each_problem_of_a_shop_is_reported_with_its_fix_until_it_ends(connect):
 
     with Runtime(load({"database_url": shop.url, "broker_url": "memory://"})[0]) as without_shop:
         assert "shops disconnect main" in advice(shop, without_shop)
+
+
+def test_a_breaker_that_is_forced_open_pauses_the_connection(connect):
+    shop = connect(start=False)
+    shop.runtime.breakers.control().force("shop:main", State.OPEN, duration=None, who="operator", why="maintenance")
+    requests = shop.fake.request_count
+    with pytest.raises(BreakerOpen):
+        shop.sync(since=shop.start)
+    assert shop.fake.request_count == requests
 
 
 def test_an_open_breaker_and_an_order_that_was_not_imported_need_attention(connect):

@@ -28,9 +28,10 @@ from orderwright.domain.errors import (
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.woocommerce.catalog import product_key
-from orderwright.infrastructure.shops.woocommerce.client import decode
+from orderwright.infrastructure.shops.woocommerce.client import Client, decode
 from orderwright.infrastructure.shops.woocommerce.platform import WOOCOMMERCE
 from orderwright.infrastructure.shops.woocommerce.snapshots import snapshot
+from tests.infrastructure.gateways.scripted_server import respond_with, scripted_server
 from tests.servers.woocommerce import COMPLETED_EMAIL, HPOS, MANAGE_STOCK, RECORDINGS, FakeWooCommerce
 
 SETTINGS = ShopSettings(platform="woocommerce", url="https://shop.example")
@@ -294,6 +295,19 @@ def test_replies_of_misconfigured_shops_are_read_or_explained():
             decode(HttpResponse(status=status, headers=headers, body=body))
         assert "a@" not in str(raised.value)
     assert raised.value.retry_after_s == 7
+
+
+def test_a_reply_without_a_length_is_accepted_only_if_it_is_complete(woo):
+    def list_orders(body):
+        with scripted_server(respond_with(b"HTTP/1.1 200 OK\r\n\r\n" + body)) as server, ExitStack() as stack:
+            settings = ShopSettings(**woo.settings() | {"url": server.url})
+            return Client(ShopContext("main", settings, stack)).page("/orders").items
+
+    body = b'[{"id":1,"refunds":[]},{"id":2,"line_items":[{"id":3}]}]'
+    assert list_orders(body) == json.loads(body)
+    for length in range(len(body)):
+        with pytest.raises(OutcomeUnknown, match="not JSON"):
+            list_orders(body[:length])
 
 
 def test_webhooks_name_their_order_and_only_the_ping_needs_no_signature(woo):
