@@ -111,9 +111,10 @@ def disconnect(cli: Cli, shop: Shop) -> None:
     with cli.runtime() as runtime:
         name = subscription_name(shop)
         with shops.leases(runtime).hold(lease_name(name), wait_s=LEASE_WAIT_S) as lease:
-            if not shops.progress(runtime).forget(shop):
+            is_connected = shops.progress(runtime).forget(shop)
+            runtime.open_feed().delete_subscription(name, lease.guard)  # an interrupted command may have left it
+            if not is_connected:
                 raise Usage(f"no shop named {shop} is connected")
-            runtime.open_feed().delete_subscription(name, lease.guard)
         breakers = runtime.breakers.control()
         if any(breaker.dependency == name for breaker in breakers.view()):  # no call would ever close it
             for state in (State.CLOSED, None):

@@ -100,3 +100,7 @@ def test_a_shop_is_connected_survives_a_crash_and_keeps_no_erased_data(program, 
     (program.folder / "orderwright.toml").write_text("")
     run(program, PAGE.span("orderwright shops disconnect"))
     assert rows("SELECT FROM shop_orders UNION ALL SELECT FROM subscriptions") == []
+
+    rows("INSERT INTO subscriptions (name, position) VALUES ('shop:main', 0) RETURNING name")  # as after a crash
+    assert "no shop named main" in program.call("shops", "disconnect", "main").err
+    assert rows("SELECT FROM subscriptions") == []
