@@ -19,7 +19,7 @@ class ChangePage(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shipment:
-    """A shipment that the shop knows, whoever recorded it.
+    """A shipment that is recorded in the shop, by Orderwright or by anyone else.
 
     `units` holds quantities by line ID, and is empty if they are unknown. `parcel` is the number that Orderwright
     reported, if the platform stores it.
