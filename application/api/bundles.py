@@ -1,6 +1,7 @@
 """API operations that list, set and remove bundles."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Annotated
 
 from msgspec import Meta, Struct, structs
@@ -47,7 +48,7 @@ def remove_bundle(context: Context, *, sku: Id, dry_run: bool = False) -> Bundle
 
 def to_models(rows: Sequence[tuple[str, Recipe]]) -> Iterator[Bundle]:
     for sku, recipe in rows:
-        parts = [BundleComponent(**structs.asdict(part) | {"sku": decode_id(part.sku)}) for part in recipe]
+        parts = [replace(BundleComponent(**structs.asdict(part)), sku=decode_id(part.sku)) for part in recipe]
         yield Bundle(sku=decode_id(sku), components=tuple(parts))
 
 

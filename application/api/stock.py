@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Annotated
 
 import msgspec
@@ -86,7 +86,7 @@ def list_incoming_stock(
 
 
 def _incoming(rows: Sequence[DeliveryRow]) -> list[IncomingStock]:
-    return [IncomingStock(**asdict(row) | {"origin": row.origin or None}) for row in rows]
+    return [replace(IncomingStock(**asdict(row)), origin=row.origin or None) for row in rows]
 
 
 def _levels(rows: Sequence[StockRow]) -> tuple[StockLevel, ...]:

@@ -122,4 +122,4 @@ def _latest(record: bytes) -> dict[str, Any]:
         at = parse_date(str(order.get("updated_at") or order.get("updatedAt") or order.get("date_modified_gmt")), UTC)
         return at.timestamp() if at else 0
 
-    return max(reversed(join_bulk_rows(orjson.loads(record))), key=updated_at)
+    return max(join_bulk_rows(orjson.loads(record))[::-1], key=updated_at)

@@ -65,7 +65,9 @@ if TYPE_CHECKING:
 
             def __getitem__(self, key: str, /) -> str: ...
 
-    _OrderVariable: TypeAlias = _OrderDict | _OtherMapping | _OwnTypedDict
+    # mypy 2.5 widens a literal's type until it fits a protocol, unless the parameter's type is recursive.
+    _Recursive: TypeAlias = tuple[CheckTheFieldsOfOrderInput, "Document"]
+    _OrderVariable: TypeAlias = _OrderDict | _OtherMapping | _OwnTypedDict | _Recursive
     _PartVariable: TypeAlias = _PartDict | _OtherMapping | _OwnTypedDict
 else:
     _OrderVariable = _PartVariable = Mapping[str, Any]

@@ -96,7 +96,8 @@ class PostgresShops:
 
 def _row(values: Sequence[Any]) -> ShopOrderRow:
     named = dict(zip((field.name for field in fields(ShopOrderRow)), values, strict=True))
-    return ShopOrderRow(**named | {name: named[name] or {} for name in _UNITS})
+    named |= {name: named[name] or {} for name in _UNITS}
+    return ShopOrderRow(**named)
 
 
 def _printable(text: str) -> str:
