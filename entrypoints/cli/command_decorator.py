@@ -234,8 +234,8 @@ def _run_and_exit(function: Callable[[], int | None]) -> None:
     except OSError as error:
         Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.FAILED
-    except RuntimeError as error:
-        if not exit_codes.is_thread_limit_error(error):
+    except Exception as error:
+        if not (exit_codes.is_thread_limit_error(error) or exit_codes.is_privilege_error(error)):
             raise
         Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.FAILED

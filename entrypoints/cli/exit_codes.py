@@ -30,18 +30,28 @@ def exit_code(error: OrderwrightError) -> int:
             return FAILED
 
 
-def error_message(error: BaseException) -> str:
+def error_message(error: BaseException) -> str:  # noqa: PLR0911 - one case per kind of error
     """Return the user-facing message for an error."""
     if isinstance(error, StoreUnavailable):
         return f"{error.reason}; see `orderwright doctor`"
     if isinstance(error, CommandRefused) and error.field == "correct":
         return error.reason.replace("a correction", "a correction (--correct)")
+    if isinstance(error, CommandRefused) and error.field == "earlier_refunds":
+        return f"--earlier-refunds: {error.reason}"
     if isinstance(error, OSError):
         prefix = f"{error.filename}: " if error.filename else ""
         return f"{prefix}{error.strerror or error}"
     if is_thread_limit_error(error):
         return "cannot start a thread; raise the limit (ulimit -u, systemd TasksMax= or the container's pids limit)"
+    if is_privilege_error(error):
+        advice = "run `orderwright migrate grants` as the schema owner, or connect as another database role"
+        return f"{str(error).splitlines()[0]}; {advice}"
     return str(error)
+
+
+def is_privilege_error(error: BaseException) -> bool:
+    """Return whether PostgreSQL denied a statement. The SQLSTATE avoids the slow import of its driver."""
+    return getattr(error, "sqlstate", None) == "42501"
 
 
 def is_thread_limit_error(error: BaseException | None) -> bool:

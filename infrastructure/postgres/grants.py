@@ -19,6 +19,9 @@ from orderwright.infrastructure.postgres.queries import load
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")
 
+_QUEUE_RELATIONS_OF_OTHERS = """SELECT relname, relkind = 'S' FROM pg_class
+    WHERE relnamespace = to_regnamespace('pgmq') AND relkind IN ('r', 'p', 'v', 'S') AND pg_get_userbyid(relowner) <> %s
+    ORDER BY relname"""
 _OWNERSHIP = """SELECT pg_get_userbyid(relowner) FROM pg_class
 WHERE oid = to_regclass('events') AND pg_has_role(relowner, 'USAGE')"""
 
@@ -122,7 +125,7 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
     with translate_errors(), connect(dsn) as connection:
         _validate_roles(connection, names)
         with connection.transaction():
-            for statement in _statements(_schema(connection), names, _tables(connection)):
+            for statement in _statements(connection, names):
                 connection.execute(statement)
         return [text for name in names.values() if (text := _fix_search_path(connection, name))]
 
@@ -161,7 +164,7 @@ def script(dsn: str, names: Mapping[str, str]) -> str:
     with translate_errors(), connect(dsn) as connection:
         schema = _schema(connection)
         statements = [
-            *_statements(schema, names, _tables(connection)),
+            *_statements(connection, names),
             *(_search_path(schema, name) for name in names.values()),
         ]
         return "".join(f"{statement.as_string(connection)};\n" for statement in statements)
@@ -196,8 +199,9 @@ def _validate_roles(connection: Connection, names: Mapping[str, str]) -> None:
             )
 
 
-def _statements(schema: str, names: Mapping[str, str], tables: Mapping[str, tuple[str, str]]) -> Iterator[sql.Composed]:
+def _statements(connection: Connection, names: Mapping[str, str]) -> Iterator[sql.Composed]:
     """Yield the REVOKE and GRANT statements. All are idempotent."""
+    schema, tables = _schema(connection), _tables(connection)
     yield sql.SQL("REVOKE CREATE ON SCHEMA {} FROM PUBLIC").format(sql.Identifier(schema))
     for kind, name in names.items():
         role = sql.Identifier(name)
@@ -205,7 +209,7 @@ def _statements(schema: str, names: Mapping[str, str], tables: Mapping[str, tupl
             scope = sql.SQL("ON SCHEMA" if text == "CREATE" else "IN SCHEMA")
             yield sql.SQL("REVOKE {} {} {} FROM {}").format(sql.SQL(text), scope, sql.Identifier(schema), role)
         if kind == "broker":
-            yield from _queue_grants(role)
+            yield from _queue_grants(connection, name)
         else:
             yield sql.SQL("GRANT USAGE ON SCHEMA {} TO {}").format(sql.Identifier(schema), role)
             yield from _table_grants(schema, kind, role, tables, has_keys_role="keys" in names)
@@ -233,14 +237,14 @@ def _privileges_for(kind: str, name: str, by_role: tuple[str, str], *, has_keys_
     return {"writer": writer, "projector": projector, "reader": reader}.get(kind, "")
 
 
-def _queue_grants(role: sql.Identifier) -> Iterator[sql.Composed]:
-    for text in (
-        "GRANT USAGE, CREATE ON SCHEMA pgmq TO {}",
-        "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA pgmq TO {}",
-        "GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA pgmq TO {}",
-        "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgmq TO {}",
-    ):
-        yield sql.SQL(text).format(role)
+def _queue_grants(connection: Connection, name: str) -> Iterator[sql.Composed]:
+    """Skip the queues that the role created. It owns them, so the schema owner cannot grant anything on them."""
+    role = sql.Identifier(name)
+    yield sql.SQL("GRANT USAGE, CREATE ON SCHEMA pgmq TO {}").format(role)
+    yield sql.SQL("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgmq TO {}").format(role)
+    for relation, is_sequence in connection.execute(_QUEUE_RELATIONS_OF_OTHERS, [name]).fetchall():
+        privileges = sql.SQL("USAGE, SELECT ON SEQUENCE" if is_sequence else "SELECT, INSERT, UPDATE, DELETE ON TABLE")
+        yield sql.SQL("GRANT {} {} TO {}").format(privileges, sql.Identifier("pgmq", relation), role)
 
 
 def _search_path(schema: str, name: str) -> sql.Composed:
