@@ -133,28 +133,26 @@ def _dashboard_process(port: int | None) -> "Child":
 
 def _start_customer_page(settings: "Settings", supervisor: "Supervisor") -> "CustomerLinks | None":
     """Start the page, and configure its links for later processes. The links stay valid across restarts."""
-    from pydantic import SecretStr
-
     from orderwright.application.customer_page.links import CustomerLinks
     from orderwright.application.loopback import is_loopback
+    from orderwright.entrypoints.demo.data_directory import (
+        read_dev_customer_page,
+        with_dev_customer_page,
+        write_dev_customer_page,
+    )
     from orderwright.entrypoints.supervisor import Child, free_port
 
     if settings.customer_url:
         url = urlsplit(settings.customer_url)
         port = (is_loopback(url.hostname or "") and url.port) or free_port(CUSTOMER_PORT)
     else:
-        state, last_port, key = settings.data_dir / "customer-page", 0, secrets.token_hex(32)
-        with suppress(OSError, ValueError):
-            port_text, key = state.read_text(encoding="ascii").split()
-            last_port = int(port_text)
+        last_port, key = read_dev_customer_page(settings.data_dir) or (0, secrets.token_hex(32))
         port = free_port(last_port)
-        state.touch(mode=0o600)
-        state.write_text(f"{port} {key}\n", encoding="ascii")
-        supervisor.environment["ORDERWRIGHT_CUSTOMER_URL"] = address = f"http://127.0.0.1:{port}"
+        write_dev_customer_page(settings.data_dir, port, key)
         if not settings.customer_link_keys:
             supervisor.environment["ORDERWRIGHT_CUSTOMER_LINK_KEYS"] = key
-        keys = settings.customer_link_keys or SecretStr(key)
-        settings = settings.model_copy(update={"customer_url": address, "customer_link_keys": keys})
+        settings = with_dev_customer_page(settings)
+        supervisor.environment["ORDERWRIGHT_CUSTOMER_URL"] = settings.customer_url
     links = CustomerLinks.from_settings(settings)
     supervisor.start(
         Child(name="customer-page", arguments=["web", "--serve", "customer", "--port", str(port)], stage=1)

@@ -43,9 +43,10 @@ def _http(url: str, token: str) -> "Callable[[], HttpTransport]":
 def _postgres(settings: Settings, actor: str) -> "Callable[[], PostgresTransport]":
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.postgres_transport import PostgresTransport
+    from orderwright.entrypoints.demo.data_directory import with_dev_customer_page
 
     # The program may change its working directory before it forks.
-    settings = settings.model_copy(update={"data_dir": settings.data_dir.absolute()})
+    settings = with_dev_customer_page(settings).model_copy(update={"data_dir": settings.data_dir.absolute()})
     if not settings.database_url and not (settings.data_dir / "postgres").exists():
         raise Misconfigured(
             f"there is no database in {settings.data_dir}: pass a URL to Client.connect(), set DATABASE_URL or "

@@ -1,4 +1,4 @@
-"""Lock the data directory of `orderwright demo` or `orderwright dev`, and delete the files of the previous demo.
+"""Manage the data directory of `orderwright demo` or `orderwright dev`: its locks, ports and leftover files.
 
 The demo creates a marker file in its directory, and deletes only the files that a demo generates. If a directory
 contains files but no marker file, the demo refuses to use that directory.
@@ -11,11 +11,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from pydantic import SecretStr
+
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import stop_left_behind
 
 EXIT_TIMEOUT_S = 20.0
 MARKER_FILE = "demo.lock"
+CUSTOMER_PAGE_FILE = "customer-page"
 POSTGRES_DIR = "postgres"
 GENERATED_PATHS = (
     POSTGRES_DIR,
@@ -70,6 +74,29 @@ def dev_simulator_url(directory: Path) -> str | None:
     except (OSError, ValueError):
         return None
     return f"http://127.0.0.1:{port}" if is_dev_running(directory) else None
+
+
+def read_dev_customer_page(directory: Path) -> tuple[int, str] | None:
+    """Return the port and the link key with which `dev` last served the customer's page."""
+    try:
+        port, key = (directory / CUSTOMER_PAGE_FILE).read_text(encoding="ascii").split()
+        return int(port), key
+    except (OSError, ValueError):
+        return None
+
+
+def write_dev_customer_page(directory: Path, port: int, key: str) -> None:
+    (directory / CUSTOMER_PAGE_FILE).touch(mode=0o600)
+    (directory / CUSTOMER_PAGE_FILE).write_text(f"{port} {key}\n", encoding="ascii")
+
+
+def with_dev_customer_page(settings: Settings) -> Settings:
+    """Add the customer's page of a running `dev` to settings that have no `customer_url`."""
+    page = None if settings.customer_url else read_dev_customer_page(settings.data_dir)
+    if not (page and is_dev_running(settings.data_dir)):
+        return settings
+    keys = settings.customer_link_keys or SecretStr(page[1])
+    return settings.model_copy(update={"customer_url": f"http://127.0.0.1:{page[0]}", "customer_link_keys": keys})
 
 
 def is_dev_running(directory: Path) -> bool:

@@ -10,6 +10,7 @@ from urllib.request import urlopen
 
 import pytest
 
+from orderwright import Client
 from tests.e2e.program import Program, order_file
 from tests.servers.ports import reserve_port
 from tests.waiting import await_that
@@ -40,7 +41,7 @@ def roles(pid: int) -> dict[str, int]:
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
-def test_dev_suggests_working_commands_and_supervises_its_children(standalone: Program, tmp_path: Path) -> None:
+def test_dev_suggests_working_commands_and_supervises_its_children(standalone, tmp_path, monkeypatch):
     data_dir = ("--data-dir", "my data")
     (tmp_path / "orderwright.toml").write_text('warehouses = [{id = "LEEDS"}]')
     port = str(reserve_port())
@@ -73,6 +74,10 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone: P
         [link] = re.findall(r"page of SAMPLE-1: (\S+)", dev.log.read_text())
         with urlopen(link) as reply:
             assert b"Order SAMPLE-1" in reply.read()
+        with monkeypatch.context() as patch:
+            patch.setenv("ORDERWRIGHT_DATA_DIR", str(tmp_path / "my data"))
+            with Client.connect() as client:
+                assert client.get_order("SAMPLE-1", personal_data=True).status_url == link
         all_children = children(dev.process.pid)
         assert dev.stop(signal.SIGINT).code == 0
     assert not [line for pid, line in all_children.items() if Path(f"/proc/{pid}").exists()]
