@@ -11,6 +11,7 @@ This module also encrypts shipping label files for storage, and decrypts them wh
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from hashlib import sha256
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -18,7 +19,7 @@ from msgspec.structs import replace
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
 from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, form_key
-from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison, StoreUnavailable, Transient
+from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
     MISSING_DATA,
     Answer,
@@ -110,8 +111,13 @@ class DecryptingGateway:
         without_link: Callable[[str], str] = (
             redact_tokens if self._links and isinstance(request, NotifyCustomer) else str
         )
+        send = partial(self._gateway.call, inquire_first=inquire_first, act=act, before_acting=before_acting)
         with _redacting_errors(lambda text: redact_person(without_link(text), person)):
-            response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
+            response = (
+                _send_linked_email(send, request)
+                if self._links and isinstance(request, NotifyCustomer)
+                else send(request)
+            )
         if isinstance(response, Refused):
             response = Refused(code=without_link(response.code))
         return self._without_personal_data(response, request.key, encrypted.owner, person)
@@ -205,6 +211,18 @@ def _key_store_errors() -> Iterator[None]:
         yield
     except StoreUnavailable as error:
         raise Transient(f"cannot read the encryption keys for personal data: {error.reason}") from None
+
+
+def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustomer) -> Answer:
+    """Send the email under a key of its link if the service already sent other content under the usual key.
+
+    The link changes if an order is resubmitted after a restore, and the earlier link then no longer opens the order.
+    """
+    try:
+        return send(request)
+    except Incident:
+        digest = sha256(dict(request.facts)["status_url"].encode()).hexdigest()[:8]
+        return send(replace(request, key=f"{request.key}:{digest}"))
 
 
 @contextmanager
