@@ -110,7 +110,7 @@ def test_no_message_is_lost_in_a_rolling_restart(cluster: RabbitCluster, stream:
 def test_every_node_and_queue_passes_the_check(cluster: RabbitCluster, broker: Broker, stream: MessageStream) -> None:
     results = list(inspect_amqp(broker.settings, [stream.queue]))
     assert [result for result in results if result.state != "ok"] == []
-    assert sum(result.what.startswith("node ") for result in results) == len(cluster.members)
+    assert sum(result.check.startswith("node ") for result in results) == len(cluster.members)
 
 
 def test_all_orders_complete_after_the_broker_is_wiped(cluster: RabbitCluster, tmp_path: Path) -> None:

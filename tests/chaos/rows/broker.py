@@ -77,11 +77,10 @@ def reordered_messages(run: Run) -> None:
     run_with_publish_faults(run, "before_publish:reorder(100)")
 
 
-@row("F48b", "90% of confirmed messages are lost", group="pgmq", level="N", outage_s=120)
+@row("F48b", "90% of confirmed messages are lost, up to six per process", group="pgmq", level="N", outage_s=120)
 def lost_messages(run: Run) -> None:
-    run_with_publish_faults(
-        run, f"before_publish:lose@90%;seed={run.seed}", within_s=150
-    )  # lost wake-ups are resent after 10 s
+    """A lost wake-up is resent after 10 s. Without a limit on the losses, no deadline would hold for every run."""
+    run_with_publish_faults(run, f"before_publish:lose@90%;seed={run.seed};times=6", within_s=150)
 
 
 def run_with_publish_faults(run: Run, plan: str, within_s: float = TIMEOUT_S) -> None:
