@@ -54,13 +54,17 @@ class CustomerReturn:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderContent:
-    """An order without personal data. `id` and `replacements` are the shop's order IDs."""
+    """An order without personal data.
+
+    `id` and `replacements` are the shop's order IDs. `not_before` is the release date of a preorder that waits for it.
+    """
 
     id: str
     ordered_at: datetime
     status: str
     parcels: list[Parcel]
     unshipped: list[Item]
+    not_before: datetime | None
     backordered: list[Item]
     cancelled: list[Item]
     returns: list[CustomerReturn]
@@ -70,7 +74,12 @@ class OrderContent:
 
 
 def order_content(
-    view: OrderView, *, refunded: int, expected_on: Mapping[int, date], tracking_url: Callable[[str, str], str]
+    view: OrderView,
+    *,
+    now: datetime,
+    refunded: int,
+    expected_on: Mapping[int, date],
+    tracking_url: Callable[[str, str], str],
 ) -> OrderContent:
     """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number."""
     order, placed = view.order, require_placed(view)
@@ -94,6 +103,7 @@ def order_content(
         status=_status(view, {parcel.status for parcel in parcels}, is_complete=not unshipped),
         parcels=parcels,
         unshipped=items(view, unshipped - backordered),
+        not_before=placed.not_before if placed.not_before and placed.not_before > now else None,
         backordered=items(view, backordered, expected_on),
         cancelled=items(view, by_line(order.cancelled) - by_line(order.edited_out)),
         returns=[

@@ -90,9 +90,11 @@ class CustomerOrders:
         return None if order is None or self._has_expired(order) else order
 
     def content(self, order: OpenedOrder) -> OrderContent:
-        [promise] = self.promises.of_orders([order.view])
-        refunded = fold_order(order.events).refunded
-        return order_content(order.view, refunded=refunded, expected_on=promise.lines, tracking_url=self.tracking_url)
+        view, refunded = order.view, fold_order(order.events).refunded
+        [promise] = self.promises.of_orders([view])
+        return order_content(
+            view, now=order.now, refunded=refunded, expected_on=promise.lines, tracking_url=self.tracking_url
+        )
 
     def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
         """Count the attempt before comparing, so that concurrent guesses cannot exceed the limit."""

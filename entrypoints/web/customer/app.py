@@ -128,7 +128,9 @@ class CustomerApplication:
                 return redirect(token, 303)
             return self._request_return(request, order, token, csrf)
         except CommandRefused:
-            return self._page(order, csrf, action if action in {"label", "cancel"} else "return", 409)
+            return self._page(
+                order, csrf, action if action in {"label", "cancel"} else "return", 409, form.get("reason", "")
+            )
 
     def _unlock(self, order: OpenedOrder, token: str, postal_code: str) -> Response:
         if (outcome := self._orders.check_postal_code(order, postal_code)) != "correct":
@@ -151,9 +153,9 @@ class CustomerApplication:
             lines = {int(match[1]): int(text) for match, text in fields if match and text and int(text)}
             reason, number = ReturnReason(form.get("reason", "")), int(form.get("form", ""))
         except ValueError:
-            return self._page(order, csrf, "selection", 422)
+            return self._page(order, csrf, "selection", 422, form.get("reason", ""))
         if not lines:
-            return self._page(order, csrf, "selection", 422)
+            return self._page(order, csrf, "selection", 422, form.get("reason", ""))
         self._orders.request_return(order, lines, reason, number)
         return redirect(f"{token}#returns", 303)
 
@@ -174,7 +176,7 @@ class CustomerApplication:
         is_signed = hmac.compare_digest(cookie.encode(), self._session(order, token, expires).encode())
         return is_signed and order.now.timestamp() < expires
 
-    def _page(self, order: OpenedOrder, csrf: str, error: str = "", status: int = 200) -> Response:
+    def _page(self, order: OpenedOrder, csrf: str, error: str = "", status: int = 200, reason: str = "") -> Response:
         access = Access(
             has_postal_code=bool(order.postal_code),
             csrf=csrf,
@@ -184,6 +186,7 @@ class CustomerApplication:
             returnable=self._orders.returnable(order),
             return_deadline=self._orders.return_deadline(order),
             return_form=order.view.returns.next_number(),
+            return_reason=reason,
             can_cancel=self._orders.can_cancel(order),
         )
         html = self._renderer.order(self._orders.content(order), access, require_placed(order.view).language, error)

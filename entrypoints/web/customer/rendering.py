@@ -41,6 +41,7 @@ class Access:
     return_deadline: datetime | None
     return_form: int
     can_cancel: bool
+    return_reason: str = ""
 
 
 class Asset(NamedTuple):
@@ -110,6 +111,7 @@ class PageRenderer:
             status="partly_shipped",
             parcels=[Parcel(status="shipped", items=items, at=now, tracking="1Z", tracking_url="https://ups.example")],
             unshipped=items,
+            not_before=now,
             backordered=items,
             cancelled=items,
             returns=[CustomerReturn(number=1, status="approved", items=items, has_label=True, awaits_label=False)],

@@ -4,7 +4,7 @@ import logging
 import re
 import tomllib
 from collections import Counter
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -32,6 +32,7 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from tests.docs.page import Page
 from tests.e2e.program import order_line
 from tests.entrypoints.web.dashboard.browser import ParsedPage
+from tests.support.http_gateways import http_gateways
 
 KEY, NEW_KEY = "k" * 32, "n" * 32
 URL = "https://shop.example/orders"
@@ -199,6 +200,18 @@ def test_holds_and_fraud_checks_look_like_any_other_wait(site):
     assert not re.search("fraud|suspicious", visitor.response.text, re.IGNORECASE)
 
 
+def test_a_held_preorder_keeps_its_date_and_a_held_backorder_looks_as_if_its_stock_had_arrived(site):
+    day = datetime.now(UTC).date() + timedelta(days=5)
+    backorder, preorder = site.submit("A-1", lines=[TEA | {"sku": "CUP"}]), site.submit("A-2", not_before=str(day))
+    in_stock, waiting = site.submit("A-3", run=False).get().replace("A-3", "A-1"), preorder.get()
+    assert "Waiting for stock" in backorder.get()
+    assert re.search(rf"Still to come Preorder: available from \w+ {day.day},", waiting)
+    site.do(c.HoldOrder("A-1"), c.HoldOrder("A-2"))
+    assert (backorder.get(), preorder.get()) == (in_stock, waiting)
+    site.advance_time(timedelta(days=6))
+    assert "Preorder" not in preorder.get()
+
+
 def test_a_return_of_bundles_is_requested_once_and_ends_in_a_refund(site):
     site.pipeline.client.set_bundle(
         "SET", [BundleComponent(sku="TEA", quantity=2), BundleComponent(sku="CUP", quantity=1)]
@@ -214,9 +227,13 @@ def test_a_return_of_bundles_is_requested_once_and_ends_in_a_refund(site):
     for lines in ({"line_2": 0}, {"line_2": "x"}, {"line_2": -1}, {"line_2": 3}, {"line_3": 1}, {"line_9": 1}):
         visitor.post("return", reason="other", **lines)
         assert visitor.response.status_code in {409, 422}
+        assert '<option value="other" selected>' in visitor.response.text
     for _ in range(2):
         assert "We have received your request" in visitor.post("return", line_2=2, reason="defective", form=1)
         assert visitor.response.status_code == 200
+    detail = site.runtime.queries.order_detail.get("A-1")
+    assert [item.problem for item in detail.attention] == ["Return 1 (2 x SET) awaits a decision"]
+    assert detail.status.message == "Closed (delivered). Return 1 is waiting for approval."
     assert "could not record" in visitor.post("return", line_1=1, reason="other", form=1)
     [item] = site.view("A-1").returns.by_number.values()
     assert (item.opened.by, item.reserved()) == ("customer", Counter({3: 4, 4: 2}))
@@ -294,6 +311,20 @@ def test_an_email_gets_the_same_link_on_a_retry_and_no_log_gets_it(site, caplog)
     logging.getLogger("waitress").warning("Client disconnected while serving %s", visitor.url)
     assert sent == [visitor.url] * 2
     assert all(f"{URL}/(link)" in text for text in (str(failure.value), refusal.code, caplog.text))
+
+
+def test_an_email_whose_link_has_changed_is_sent_once_more(site, simulator):
+    site.submit("A-1")
+    person = site.view("A-1").order.placed.person
+    request = NotifyCustomer(key="A-1:notify:1:1", order_id="A-1", person=person, template="parcel_shipped")
+
+    def send(key):
+        links = CustomerLinks(base_url=URL, keys=(key,))
+        with closing(http_gateways(simulator.url, threads=1, deadline_s=20)) as router:
+            gateway = DecryptingGateway(router, site.runtime.storage.key_store(), links=links)
+            return gateway.call(request, inquire_first=False, before_acting=lambda: None).message_id
+
+    assert send(KEY) == send(KEY) != send(NEW_KEY) == send(NEW_KEY)
 
 
 def test_the_manual_s_settings_and_custom_files_change_the_page(site, tmp_path):
