@@ -36,6 +36,11 @@ def format_duration(seconds: float | None) -> str:
     return "0 s"
 
 
+def counted(count: int, noun: str) -> str:
+    """Format a count with a noun whose plural ends in "s", such as "1 order" or "2 orders"."""
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
+
+
 def spaced(name: str) -> str:
     """Replace the underscores in an identifier with spaces."""
     return name.replace("_", " ")

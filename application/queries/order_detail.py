@@ -21,6 +21,7 @@ from orderwright.application.queries.order_status import (
     describe_backorder,
     describe_custom_steps,
     describe_holds,
+    describe_open_returns,
     describe_outcome,
     describe_status,
 )
@@ -182,6 +183,7 @@ class OrderDetailQuery:
             hold=describe_holds(view),
             wait=describe_custom_steps(view),
             backorder=describe_backorder(view, self.promises.of_orders([view])[0]),
+            returns=describe_open_returns(view),
         )
 
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
-from orderwright.application.queries.display_formatting import STEPS, describe_service, format_duration, spaced
+from orderwright.application.queries.display_formatting import STEPS, counted, describe_service, format_duration, spaced
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps.progress import tasks
@@ -14,6 +14,7 @@ from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
 from orderwright.domain.process.promise_dates import Promise
+from orderwright.domain.returns import ReturnStatus
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.operator_actions import BreakerView
@@ -60,14 +61,16 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     hold: BlockingReason | None = None,
     wait: BlockingReason | None = None,
     backorder: BlockingReason | None = None,
+    returns: str = "",
 ) -> BlockingReason:
     """Return the first status that applies, starting with those that need an operator.
 
     `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
-    result of `describe_holds`, `wait` that of `describe_custom_steps`, and `backorder` that of `describe_backorder`.
+    result of `describe_holds`, `wait` that of `describe_custom_steps`, `backorder` that of `describe_backorder`, and
+    `returns` that of `describe_open_returns`.
     """
     work = [job for job in jobs if not _is_routine_tracking(order, job, now)]
-    return (
+    status = (
         _stuck(order, jobs, stalled, hold, unpaid=unpaid)
         or _running(work, worker)
         or _blocked_by_breaker(jobs, breakers, now)
@@ -75,6 +78,9 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
         or wait
         or _waiting(order, jobs, now, backorder)
     )
+    if returns and order.outcome and status.tone == "ended":
+        return BlockingReason("waits", f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}")
+    return status
 
 
 def describe_outcome(outcome: str, parcels: Sequence[dict[str, Any]]) -> str:
@@ -119,10 +125,21 @@ def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | No
         message += f" The stock is expected on {promise.expected_on}."
     elif promise.too_late:
         message += f" The stock is expected on {promise.too_late}, but the backorder expires first."
+        message += " To prevent the cancellation, swap the items or raise backorder_wait_s."
     elif promise.lines:
         dates = ", ".join(f"line {number} on {day}" for number, day in sorted(promise.lines.items()))
         message += f" Stock is expected for {dates}; the rest has no date."
     return BlockingReason("waits", message)
+
+
+def describe_open_returns(view: OrderView) -> str:
+    """Return a sentence for each return that waits for a decision, for its goods or for a settlement."""
+    awaited = {ReturnStatus.REQUESTED: "approval", ReturnStatus.APPROVED: "its goods"}
+    return " ".join(
+        f"Return {number} is waiting for {awaited.get(item.status, 'settlement')}."
+        for number, item in view.returns.by_number.items()
+        if item.is_open()
+    )
 
 
 def _out_of_stock(units: int) -> str:
@@ -179,7 +196,7 @@ def _blocked_by_breaker(
             service = describe_service(breaker.dependency)
             message = (
                 f"Waiting to {_step(job)}: the circuit breaker for {service} is {spaced(breaker.state)} "
-                f"({_job_count(breaker.waiting)} waiting)."
+                f"({counted(breaker.waiting, 'job')} waiting)."
             )
             return BlockingReason("waits", message, breaker.why)
     return None
@@ -255,10 +272,6 @@ def _attempts_suffix(job: JobRow) -> str:
 
 def _last_error(job: JobRow) -> str:
     return job.last_error or ""
-
-
-def _job_count(count: int) -> str:
-    return "1 job" if count == 1 else f"{count} jobs"
 
 
 def _times(count: int) -> str:

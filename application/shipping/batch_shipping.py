@@ -243,7 +243,7 @@ def _only_parcel(view: OrderView, command: ShipParcel) -> int:
     )
     single = _single_command("NUMBER", command)
     raise CommandRefused(
-        f"the order has several parcels ({states}); fill in the file's parcel column, or run: {single}"
+        f"the order has several parcels ({states}); name one in a file's parcel column, or run: {single}"
     )
 
 

@@ -76,7 +76,8 @@ class WarehouseReport(OrderCommand):
                 "the order's parcels were cancelled; if one of them left anyway, specify its number", field="parcel"
             )
         if len(numbers) != 1:
-            raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one", field="parcel")
+            choices = f" ({', '.join(map(str, numbers))})" if numbers else ""
+            raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one{choices}", field="parcel")
         return numbers[0]
 
     def _stream(self, view: OrderView) -> str:

@@ -107,7 +107,9 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
     if view.order.cancelling:
         return "the order is being cancelled"
     if view.order.editing or view.order.awaits_added_units:
-        return "the order is being edited"
+        return (
+            "the order is being edited" if view.order.editing else "the units that an edit added are not allocated yet"
+        )
     if view.order.is_incomplete():
         return "the order ships complete, and some units are missing"
     if owed_surplus(view):

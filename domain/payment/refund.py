@@ -86,8 +86,9 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     if remaining > limit:
         raise CommandRefused(
             f"cannot refund {format_money(command.amount)}: only "
-            f"{format_money(replace(command.amount, amount=limit))} is captured and not yet refunded. Money "
-            "paid outside the payment gateway must be refunded separately, for example in your gift card system",
+            f"{format_money(replace(command.amount, amount=limit))} is captured and not yet refunded. Cancel units "
+            "that have not shipped instead. Refund any money paid outside the payment gateway separately, for "
+            "example in your gift card system",
             field="amount",
         )
     shares = []

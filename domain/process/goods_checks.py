@@ -164,8 +164,8 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: C90
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", dismiss
         case "count":
-            problem = f"Any count at {warehouse} while parcel {number} was packed may have missed {units}"
-            return problem, "If a write-off came from such a count, correct the stock. Then dismiss this item.", dismiss
+            problem = f"A write-off removed {units} at {warehouse} while parcel {number} or others may have been packed"
+            return problem, _COUNT_ACTION, dismiss
         case "deduction":
             return (
                 f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong",
@@ -202,6 +202,9 @@ _REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
 _SWAP_ACTION = (
     "Correct the contents, and the stock if a count missed the removed units. Then dismiss this item, or scan the "
     f"parcel on the Pack page. {_IF_IT_LEFT}"
+)
+_COUNT_ACTION = (
+    "If the write-off came from a count that missed packed parcels, add back their units. Then dismiss this item."
 )
 _SHORTAGE_ACTION = (
     "Look for the parcel. If it ships with these units, report all units in it (orderwright parcels shipped --line), "

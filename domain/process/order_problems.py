@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_time, format_units
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
@@ -466,11 +467,12 @@ def _returns(view: OrderView) -> Iterator[Item]:
                 command=_command(view, "returns buy-label", str(number)),
             )
         if item.status is ReturnStatus.REQUESTED:
+            units = as_ordered(require_placed(view).bundles, item.opened.units)
             yield Item(
                 kind=Kind.RETURN,
                 key=f"return-{number}-requested",
                 tag=f"return {number} requested",
-                problem=f"Return {number} ({format_units(item.opened.units)}) awaits a decision",
+                problem=f"Return {number} ({format_units(units)}) awaits a decision",
                 action="Approve or reject it.",
                 command=_command(view, "returns approve", str(number)),
             )

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.queries.display_formatting import counted
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_bulk import current_operator
@@ -126,13 +127,13 @@ def _erase_customer(
 ) -> None:
     plan = eraser.plan(customer, confirmed)
     if dry_run:
-        cli.echo(f"would erase the personal data in {plan.orders} orders and {len(plan.messages)} dead letters")
+        cli.echo(f"would erase the personal data in {_extent(plan.orders, len(plan.messages))}")
         _show_possible_matches(cli, plan.possible, "erased")
         return
-    _confirm(f"this customer's personal data in {plan.orders} orders", customer.identifiers[0], yes=yes)
+    _confirm(f"this customer's personal data in {counted(plan.orders, 'order')}", customer.identifiers[0], yes=yes)
     plan, result = eraser.execute(plan, lambda _owners: eraser.plan(customer, confirmed))
     if result.keys or plan.messages:
-        cli.echo(f"erased the personal data in {plan.orders} orders and {len(plan.messages)} dead letters")
+        cli.echo(f"erased the personal data in {_extent(plan.orders, len(plan.messages))}")
         if result.open_letters:
             cli.echo(f"{result.open_letters} of these dead letters were still unresolved, so they were also discarded")
         cli.echo(RETENTION_NOTICE)
@@ -145,22 +146,26 @@ def _erase_customer(
     _show_possible_matches(cli, [result.remainders.get(number, number) for number in plan.possible], "erased")
 
 
+def _extent(count: int, dead_letters: int, noun: str = "order") -> str:
+    return f"{counted(count, noun)} and {counted(dead_letters, 'dead letter')}"
+
+
 def _erase_again(cli: Cli, runtime: "Runtime", operator: "Operator", *, dry_run: bool, yes: bool) -> int:
     result = runtime.customers.repeat_erasures(operator, dry_run=dry_run or not yes)
     found = result.customers + result.dead_letters + result.links
     if found and not (dry_run or yes):
-        description = f"{result.customers} previously erased customers and {result.dead_letters} dead letters"
+        description = _extent(result.customers, result.dead_letters, "previously erased customer")
         _confirm(f"the personal data of {description}", str(result.customers), yes=False)
         result = runtime.customers.repeat_erasures(operator)
     warnings = list(result.warnings())
     if found:
         erased = "would be erased again" if dry_run else "erased again"
-        cli.echo(f"{result.customers} customers {erased}, with {result.orders} orders")
-        cli.echo(f"{result.dead_letters} dead letters and {result.links} email links {erased}")
+        cli.echo(f"{counted(result.customers, 'customer')} {erased}, with {counted(result.orders, 'order')}")
+        cli.echo(f"{counted(result.dead_letters, 'dead letter')} and {counted(result.links, 'email link')} {erased}")
     elif not warnings:
         cli.echo(
             "nothing was erased: no previously erased personal data has reappeared in this database "
-            f"({result.logged} erasures in {result.log_file})"
+            f"({counted(result.logged, 'erasure')} in {result.log_file})"
         )
     if result.unfinished_orders:
         cli.echo(
@@ -178,12 +183,12 @@ def _erase_older(cli: Cli, runtime: "Runtime", operator: "Operator", days: int, 
     eraser, before = runtime.customers.eraser(operator), runtime.customers.retention_cutoff(days)
     plan = plan_retention(eraser, before)
     if not (dry_run or plan.is_empty()):
-        description = f"the personal data of {plan.customers} customers and {len(plan.messages)} dead letters"
+        description = f"the personal data of {_extent(plan.customers, len(plan.messages), 'customer')}"
         _confirm(description, str(plan.customers), yes=yes)
         plan, _ = eraser.execute(plan, lambda owners: plan_retention(eraser, before, owners))
     cli.echo(
-        f"{'would erase' if dry_run else 'erased'} the personal data of {plan.customers} customers in {plan.orders} "
-        f"orders, and {len(plan.messages)} dead letters"
+        f"{'would erase' if dry_run else 'erased'} the personal data of {counted(plan.customers, 'customer')} in "
+        f"{counted(plan.orders, 'order')}, and {counted(len(plan.messages), 'dead letter')}"
     )
     for refusal in plan.refusals:
         cli.echo(f"not erased: {refusal}")

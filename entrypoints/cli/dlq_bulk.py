@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.application.queries.display_formatting import counted
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_inspection import (
     FILTER_HELP,
@@ -204,7 +205,7 @@ def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress")
         cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
     if tally.not_done > MAX_SHOWN:
         cli.echo(f"... and {tally.not_done - MAX_SHOWN} more dead letters skipped")
-    cli.echo(f"{verb}: {tally.done} of {tally.total} dead letters processed, {tally.not_done} skipped")
+    cli.echo(f"{verb}: {tally.done} of {counted(tally.total, 'dead letter')} processed, {tally.not_done} skipped")
     if tally.stopped:
         cli.echo(f"interrupted; to resume: {options.command(verb, tally.done)}")
         return INTERRUPTED
@@ -225,8 +226,11 @@ def _confirm(verb: str, count: int, *, yes: bool) -> None:
     if yes:
         return
     if not sys.stdin.isatty():
-        raise Usage(f"this would {verb} {count} dead letters; pass --yes to confirm, or --dry-run to preview")
-    if typer.prompt(f"this will {verb} {count} dead letters; type the number to continue", err=True) != str(count):
+        raise Usage(
+            f"this would {verb} {counted(count, 'dead letter')}; pass --yes to confirm, or --dry-run to preview"
+        )
+    question = f"this will {verb} {counted(count, 'dead letter')}; type the number to continue"
+    if typer.prompt(question, err=True) != str(count):
         raise Usage("the confirmation did not match; nothing was changed")
 
 
@@ -245,7 +249,7 @@ def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState 
         ["id", "state", "where", "order_id", "reason"],
         empty="no dead letters match",
     )
-    cli.echo(f"dry run: would {verb} {total} dead letters")
+    cli.echo(f"dry run: would {verb} {counted(total, 'dead letter')}")
     return OK
 
 

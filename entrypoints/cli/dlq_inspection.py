@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
@@ -148,7 +149,7 @@ def export(
             [full_record] = manager.dead_letters.get([record.id])
             print(to_json({**dead_letter_row(full_record), **_message_fields(full_record, encoded=True)}))
             count += 1
-    cli.echo(f"{count} dead letters")
+    cli.echo(counted(count, "dead letter"))
 
 
 def build_filter(cli: Cli, terms: list[str] | None, state: "DeadLetterState | None" = None) -> "Filter":

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from msgspec import structs
 
-from orderwright.application.queries.display_formatting import format_money
+from orderwright.application.queries.display_formatting import counted, format_money
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.values import NO_ADDRESS
@@ -31,6 +31,10 @@ app = group("orders", "Inspect, hold, change and cancel orders. To refund one, u
 
 LIST_COLUMNS = ["order_id", "status", "payment", "fulfillment", "stuck", "total", "parcels", "placed_at"]
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
+_OTHER_STATUSES = {
+    "delivered": "a delivered order soon has the status closed",
+    "backordered": "a backordered order has another status while it is held or has a parcel to ship",
+}
 _ADDRESS_FIELDS = ("company", "name", "street", "street2", "postal_code", "city", "region", "country")
 _PERSONAL_FIELDS = ("email", "phone", "ship_to", "bill_to", "note", "gift_message", "fields")
 _ORDER_FIELDS = ("service", "not_before", "ordered_at", "channel", "language", "tags", "fees", "settled")
@@ -90,7 +94,9 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
             rows = (_format_amounts(row) | {"status": status_name(row["stage"])} for row in rows)
         count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
-        cli.echo(f"showing the newest {limit} orders; increase --limit to show more")
+        cli.echo(f"showing the newest {counted(limit, 'order')}; increase --limit to show more")
+    if stage in _OTHER_STATUSES:
+        cli.echo(f"{_OTHER_STATUSES[stage]}; use --fulfillment {stage} to include such orders")
 
 
 def status_name(stored: str) -> str:

@@ -79,7 +79,7 @@ def relative_time(at: datetime, now: datetime | None = None) -> str:
     seconds = ((now or datetime.now(UTC)) - at).total_seconds()
     for size, unit in ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")):
         if abs(seconds) >= size:
-            text = f"{int(abs(seconds) // size)} {unit}"
+            text = f"{round(abs(seconds) / size)} {unit}"
             return f"{text} ago" if seconds > 0 else f"in {text}"
     return "now"
 

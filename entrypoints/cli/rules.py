@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
@@ -64,7 +65,9 @@ def preview(
         )
         cli.rows(_rows(query.orders(period), counts), COLUMNS, empty="no differences")
     total, different = counts.pop(_ORDERS, 0), counts.pop(_DIFFERENT, 0)
-    cli.echo(f"{different} of {total} orders from {period.first} to {period.last} would be treated differently")
+    cli.echo(
+        f"{different} of {counted(total, 'order')} from {period.first} to {period.last} would be treated differently"
+    )
     for label, count in sorted(counts.items()):
         cli.echo(f"  {label}: {count}")
     return REFUSED if counts[_ERROR] else OK

@@ -70,7 +70,7 @@ def test_erasure_removes_personal_data_and_keeps_records_consistent(
         customer_export = program.call("customers", "export", ADA["customer_id"]).out
         assert not [text for text in PERSONAL_DATA if text not in customer_export]
         erased = erase(program)
-        assert "1 orders and 1 dead letters" in erased.err, erased.err
+        assert "1 order and 1 dead letter" in erased.err, erased.err
         assert "no personal data found" in erase(program).err
         exported = program.call("customers", "export", "C-1").out + program.call("dlq", "export", "state=any").out
         for role in roles:

@@ -42,7 +42,7 @@ def test_an_unparsable_message_is_exported_and_erased_only_on_request(site):
     assert f"were not exported: {damaged}\n" in export.stderr
     assert "Lovelace" in site.run(f"customers export --order G --dead-letter {damaged}").stdout
     assert "not a possible match" in site.erase(f"--order G --dead-letter {unrelated}", code=3)
-    assert "would erase the personal data in 1 orders" in site.run("customers erase --order G --dry-run").stderr
+    assert "would erase the personal data in 1 order and" in site.run("customers erase --order G --dry-run").stderr
     assert site.readable_orders() == {"G"}
     assert f"were not erased: {damaged}\n" in site.erase("--order G")
     assert list(site.readable_messages()) == [damaged, unrelated]

@@ -32,7 +32,7 @@ def test_inactive_customers_are_erased_with_one_wait_and_the_refused_ones_are_li
 
     preview = site.run("customers erase --older-than 90 --dry-run", code=4).stderr
     assert preview.splitlines() == [
-        "would erase the personal data of 3 customers in 4 orders, and 1 dead letters",
+        "would erase the personal data of 3 customers in 4 orders, and 1 dead letter",
         "not erased: order RETURNING has an open return",
         "not erased: order OPEN is open",
         f"not erased: dead letter {unresolved} is open; retry or discard it",

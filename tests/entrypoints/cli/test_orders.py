@@ -47,6 +47,8 @@ def test_list_marks_and_filters_stuck_orders(shop: PostgresShop, database: str) 
     assert stuck(database, "--stuck") == waiting
     assert stuck(database, "--stuck", "--stage", "held") == {"held": ["hold OTHER"]}
     assert "dead letter of risk" in call(database, "list").stdout
+    for status in ("delivered", "backordered"):
+        assert f"--fulfillment {status}" in call(database, "list", "--status", status).stderr
 
 
 def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: str) -> None:

@@ -97,7 +97,15 @@ def test_times_are_utc_in_json() -> None:
 
 @pytest.mark.parametrize(
     ("seconds", "text"),
-    [(0, "now"), (5, "5 s ago"), (-5, "in 5 s"), (125, "2 min ago"), (7_300, "2 h ago"), (200_000, "2 d ago")],
+    [
+        (0, "now"),
+        (5, "5 s ago"),
+        (-5, "in 5 s"),
+        (125, "2 min ago"),
+        (7_300, "2 h ago"),
+        (200_000, "2 d ago"),
+        (-172_797, "in 2 d"),
+    ],
 )
 def test_relative_time_formatting(seconds: int, text: str) -> None:
     now = datetime(2026, 1, 1, tzinfo=UTC)
