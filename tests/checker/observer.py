@@ -17,7 +17,7 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from threading import Event
+from threading import Event, Thread
 from typing import Any
 
 import psycopg
@@ -156,7 +156,8 @@ def main() -> int:
     options = parser.parse_args()
     stop = Event()
     for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: stop.set())
+        # The interrupted thread may hold the event's lock, so setting it in the handler could deadlock.
+        signal.signal(number, lambda *_: Thread(target=stop.set).start())
     observer = Observer(options.dsn)
     with options.out.open("a", encoding="utf-8", buffering=1) as out:
         watch(observer.poll, lambda line: out.write(json.dumps(line) + "\n"), stop, options.every)
