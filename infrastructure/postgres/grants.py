@@ -242,7 +242,10 @@ def _queue_grants(connection: Connection, name: str) -> Iterator[sql.Composed]:
     role = sql.Identifier(name)
     yield sql.SQL("GRANT USAGE, CREATE ON SCHEMA pgmq TO {}").format(role)
     yield sql.SQL("GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA pgmq TO {}").format(role)
-    for relation, is_sequence in connection.execute(_QUEUE_RELATIONS_OF_OTHERS, [name]).fetchall():
+    relations = connection.execute(_QUEUE_RELATIONS_OF_OTHERS, [name]).fetchall()
+    if not relations:  # an administrator can run the script after `migrate up` has installed pgmq
+        yield sql.SQL("GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA pgmq TO {}").format(role)
+    for relation, is_sequence in relations:
         privileges = sql.SQL("USAGE, SELECT ON SEQUENCE" if is_sequence else "SELECT, INSERT, UPDATE, DELETE ON TABLE")
         yield sql.SQL("GRANT {} {} TO {}").format(privileges, sql.Identifier("pgmq", relation), role)
 

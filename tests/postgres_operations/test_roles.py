@@ -308,8 +308,9 @@ def test_an_owner_that_is_no_superuser_repeats_the_grants_after_the_broker_creat
         connection.execute(f'ALTER DATABASE "{connection.info.dbname}" OWNER TO {owner}')
         connection.execute(f"ALTER SCHEMA public OWNER TO {owner}")
     dsns = {name: make_conninfo(empty_database, user=name, password=name) for name in names}
+    script = grants.script(dsns[owner], {"writer": writer, "broker": broker})
     migrate.up(dsns[owner])
-    grants.grant(dsns[owner], {"writer": writer, "broker": broker})
+    execute(dsns[owner], script.partition("ALTER ROLE")[0])
     execute(dsns[broker], "SELECT pgmq.create('ow_risk')")
     execute(dsns[owner], f"REVOKE ALL ON bundles FROM {writer}")  # like a table that a migration added
     program = Program(tmp_path, {"DATABASE_URL": dsns[writer]})
