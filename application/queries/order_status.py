@@ -79,7 +79,7 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
         or _waiting(order, jobs, now, backorder)
     )
     if returns and order.outcome and status.tone == "ended":
-        return BlockingReason("waits", f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}")
+        return BlockingReason("ended", f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}")
     return status
 
 
