@@ -64,7 +64,7 @@ def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDri
     user.expand("Filters")
     user.check("Needs attention")
     user.click_button("Apply filter")
-    assert "WEB-1" not in user.wait_for_text("could not assess the fraud risk")
+    await_that(lambda: "WEB-1" not in user.wait_for_text("WEB-2", "could not assess the fraud risk"))
     user.click_link("WEB-2")
     user.wait_for_text("Blocked: failed once to assess the fraud risk. An operator must review the failure.")
     user.click_link("Review failure")
