@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from orderwright import Client
+from orderwright import AsyncClient, Client  # noqa: F401 - AsyncClient must be derived before a test changes Client
 from tests.upgrade.record_surface import RECORD
 from tests.upgrade.surface import describe, incompatibilities
 
