@@ -9,7 +9,9 @@ import pytest
 @pytest.mark.parametrize(
     "count", [pytest.param(600, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.night)]
 )
-def test_a_backlog_is_read_in_flat_memory_within_the_rate_limit(connect, count):
+def test_a_backlog_is_read_in_flat_memory_within_the_rate_limit(connect, count, monkeypatch):
+    # The fake's bucket does not refill in real time, so the adapter must not count a pause of the machine.
+    monkeypatch.setattr("orderwright.infrastructure.shops.shopify.client.monotonic", lambda: 0.0)
     shop = connect()
     shop.fake.add_product("JUG", stock=None)
     for _ in range(count):
