@@ -19,6 +19,7 @@ STORED_FORMATS = {
     5: "f28bbc5",
     6: "ecb2787d",
     7: "ca40add4",
+    14: "a7be917a",
 }
 """A commit that writes each released format in the table of CONTRIBUTING.md."""
 

@@ -1,4 +1,4 @@
-"""Restore dumps of the released stored formats, which need the correction in "Older dumps" of the backup guide."""
+"""Restore dumps of the stored formats 1 to 7, which need the correction in "Older dumps" of the backup guide."""
 
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
 
+FORMATS_WITH_CORRECTION = range(1, 8)
 CONVERT, RESTORE = GUIDE.shell_blocks_under("Older dumps")
 DEAD_LETTERS = "SELECT id, order_id, step, state, reason, cause_hash FROM dead_letters"
 
@@ -42,10 +43,10 @@ def fill(old: Program, dsn: str, simulator: Simulator) -> None:
     ("stored_format", "dump_format", "schema"),
     [
         (number, "plain" if number % 2 else "custom", "public" if number % 4 < 2 else "shop")
-        for number in STORED_FORMATS
+        for number in FORMATS_WITH_CORRECTION
     ],
 )
-def test_a_dump_of_each_released_format_is_restored_whole(
+def test_a_dump_of_each_older_format_is_restored_whole(
     postgres_server: PostgresServer,
     simulator: Simulator,
     tmp_path: Path,
