@@ -13,6 +13,7 @@ from orderwright.application.business_rules import HoldRule
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.intake.accept import AlreadyKnown, Intake
 from orderwright.application.queries.order_detail import order_events
+from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain import outside
 from orderwright.domain.order import Service, ShippingPolicy
 from orderwright.domain.personal import Person
@@ -139,6 +140,7 @@ def test_a_parcel_waits_for_added_units_across_a_hold_and_a_second_edit(shop):
     edit(shop, **ADD_LID)
     edit(shop, remove={1: 1})
     assert shop.view("o1").order.is_incomplete()
+    assert reason_not_to_ship(shop.view("o1"), 1) == "the units that an edit added are not allocated yet"
     shop.do(c.ReleaseOrder("o1"))
     assert pick_list(shop) == {1: {"cup": 2, "lid": 1}}
 

@@ -79,7 +79,8 @@ def test_a_bundle_needs_its_components_at_one_warehouse_and_counts_as_one_unit(s
     shop.expect("more", 3, cup=2)
     assert status(shop, "o1").endswith(f"Stock is expected for line 1 on {shop.day(3)}; the rest has no date.")
     shop.expect("saucers", 40, saucer=1)
-    assert f"expected on {shop.day(40)}, but the backorder expires first. To prevent" in status(shop, "o1")
+    assert f"expected on {shop.day(40)}, but the backorder expires first." in status(shop, "o1")
+    assert status(shop, "o1").endswith("swap the items or raise backorder_wait_s.")
     assert shop.days("o1") == [None]
 
 

@@ -69,8 +69,8 @@ class RestorableShop(ReturnsShop):
         intents, refunds = self.stripe.all("payment_intent"), self.stripe.all("refund")
         return [intent["amount_received"] for intent in intents], [refund["amount"] for refund in refunds]
 
-    def use(self, router):
-        self.router, self.world._outside = router, DecryptingGateway(router, self.world.key_store)
+    def use(self, router, links=None):
+        self.router, self.world._outside = router, DecryptingGateway(router, self.world.key_store, links=links)
 
     def _start(self):
         self.close()

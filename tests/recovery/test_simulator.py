@@ -7,6 +7,7 @@ import pytest
 from msgspec import structs
 
 from orderwright import commands as c
+from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.engine.append_requests import build_append_request
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.store import Meta
@@ -61,6 +62,21 @@ def test_a_resubmitted_order_is_not_charged_or_shipped_again(open_shop, restore)
     assert shop.view("o1").order.closed == "delivered"
     assert shop.effects() == ONE_ORDER
     assert (shop.differences(), shop.violations()) == ([], [])
+
+
+@pytest.mark.parametrize(("key", "emails"), [("old", 1), ("new", 2)], ids=["same link", "changed link"])
+def test_a_resubmitted_order_repeats_its_emails_only_if_its_link_has_changed(open_shop, key, emails):
+    shop = open_shop()
+    shop.use(shop.router, CustomerLinks(base_url="https://orders.shop.example", keys=("old",)))
+    backup = shop.back_up()
+    shop.submit()
+    sent = len(shop.ledger("mails"))
+    shop.restore(backup, after=timedelta(minutes=5))
+    shop.use(shop.router, CustomerLinks(base_url="https://orders.shop.example", keys=(key,)))
+    shop.recover()
+    shop.submit()
+    assert (shop.effects(), shop.dead_letters()) == (ONE_ORDER, {})
+    assert len(shop.ledger("mails")) == sent * emails > 0
 
 
 def test_a_listed_order_is_recognized_however_late_it_is_resubmitted(open_shop):

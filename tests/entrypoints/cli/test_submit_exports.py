@@ -101,7 +101,9 @@ def test_a_refund_after_shipment_is_not_listed_but_settlement_requires_a_decisio
     assert operator.shop.event_types("%231051").count("ShopChangeDetected") == 1
     operator.run("returns create '#1051' --all")
     receive = "returns receive '#1051' 1 --write-off --exchange"
-    assert "refunded in the shop" in operator.run(receive, 3).stderr
+    refusal = operator.run(receive, 3).stderr
+    assert "refunded in the shop" in refusal
+    assert "--earlier-refunds: " in refusal
     operator.run(f"{receive} --earlier-refunds ignore")
 
 

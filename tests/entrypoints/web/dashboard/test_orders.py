@@ -176,6 +176,13 @@ def test_a_named_hold_is_released_only_by_its_name(shop: PostgresShop, admin: Br
     assert not shop.view("o1").order.holds
 
 
+def test_a_listed_hold_does_not_repeat_its_badge(shop: PostgresShop, database: str, admin: Browser) -> None:
+    shop.place("o1")
+    admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
+    catch_up(database)
+    assert "o1 on hold (incorrect address)" in admin.page("/attention").text
+
+
 def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.world.services.behave(transit_ms=86_400_000)
     shop.receive("cup")
