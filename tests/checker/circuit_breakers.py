@@ -26,6 +26,7 @@ LEGAL_TRANSITIONS = {
     "recovering": {"open", "closed"},
 }
 NETWORK_DELAY = timedelta(seconds=0.2)
+PARTITION_DRAIN_TIME = timedelta(seconds=0.5)  # the service reads all delayed requests one after another
 
 
 def breakers_block_calls(evidence: Evidence, expect: Expect) -> Findings:
@@ -88,5 +89,5 @@ def _calls(evidence: Evidence) -> Iterator[tuple[datetime, str, str]]:
     for row in (evidence.ledger or {}).get("calls", []):
         lookup_service = SERVICE_BY_LOOKUP.get("".join(row["subject"].split(":")[1:2]), "carrier")
         at = datetime.fromtimestamp(row["at"] / 1000, tz=evidence.snapshot_time.tzinfo)
-        if not any(moment <= at < moment + NETWORK_DELAY for moment in partition_ends):
+        if not any(moment <= at < moment + PARTITION_DRAIN_TIME for moment in partition_ends):
             yield at, SERVICE_BY_OPERATION.get(row["operation"], lookup_service), row["subject"]
