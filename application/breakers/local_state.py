@@ -9,10 +9,11 @@ The state has three parts:
 
 import threading
 from collections import Counter
+from collections.abc import Sequence
 from datetime import datetime
 
 from orderwright.application.breakers.call_window import CallWindow, TripReason
-from orderwright.application.breakers.model import Breaker, Limits, Permit, State
+from orderwright.application.breakers.model import Breaker, Changed, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
 from orderwright.domain.process.jobs import Job
 
@@ -22,7 +23,7 @@ JobId = tuple[object, int]
 class LocalBreakerState:
     """Local state for one service.
 
-    `unsynced` is true if the last change is not stored yet. Float times are monotonic.
+    Float times are monotonic.
 
     `_lock` is held only briefly; `update_lock` is held for a database round trip. While the breaker is closed, only the
     call window needs a lock.
@@ -31,7 +32,7 @@ class LocalBreakerState:
     def __init__(self, dependency: str, limits: Limits, now: float) -> None:
         self.breaker = Breaker(dependency=dependency)
         self.update_lock = threading.Lock()
-        self.unsynced = False
+        self._unsaved: Sequence[Changed] | None = None
         self._lock = threading.Lock()
         self._window = CallWindow(limits, now)
         self._state_observed_at = self._cached_at = now
@@ -42,8 +43,22 @@ class LocalBreakerState:
         self._successes_by_slot: Counter[int] = Counter()
         self._reported_outage_start: float | None = None
 
-    def update(self, breaker: Breaker, now: float, *, requested_at: float, unsynced: bool = False) -> Breaker | None:
+    @property
+    def unsynced(self) -> bool:
+        """Whether the cached breaker is not stored yet."""
+        return self._unsaved is not None
+
+    def snapshot(self) -> tuple[Breaker, Sequence[Changed]]:
+        """Return the cached breaker, and the transitions that must be stored with it."""
+        with self._lock:
+            return self.breaker, self._unsaved or ()
+
+    def update(
+        self, breaker: Breaker, now: float, *, requested_at: float, unsaved: Sequence[Changed] | None = None
+    ) -> Breaker | None:
         """Cache `breaker`. Return the previous breaker if the state changed, otherwise None.
+
+        For a breaker that could not be stored, `unsaved` lists its transitions since the stored version.
 
         An older version normally comes from a slow read and is ignored. If the read began after the newer version was
         cached, the store has lost that version, and the older one is accepted.
@@ -52,7 +67,7 @@ class LocalBreakerState:
             before = self.breaker
             if breaker.version < before.version and requested_at <= self._cached_at and not self.unsynced:
                 return None
-            self.breaker, self.unsynced, self._cached_at = breaker, unsynced, now
+            self.breaker, self._unsaved, self._cached_at = breaker, unsaved, now
             if (before.state, before.since) == (breaker.state, breaker.since):
                 return None
             self._state_observed_at = now

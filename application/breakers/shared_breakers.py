@@ -4,7 +4,8 @@ Each breaker is one database row. Workers cache the row and use optimistic locki
 closed (calls are allowed), a worker checks its cached copy before each call and does not query the database.
 
 If the database is unavailable, each worker records state changes only in its cache. When the database is available
-again, the worker reloads the rows. If the worker opened a breaker in the meantime, the worker then saves that change.
+again, the worker reloads the rows. If the worker opened a breaker in the meantime, the worker then saves that change. If
+the worker writes a row before it has reloaded, it adds the unsaved transitions to the history.
 """
 
 import threading
@@ -261,26 +262,28 @@ class SharedBreakers:
     def _apply_shared(self, local: LocalBreakerState, event: Input) -> Iterable[Output]:
         """Apply an event to the shared breaker with compare-and-set. The caller must hold `local.update_lock`."""
         for _ in range(MAX_CAS_ATTEMPTS):
-            before = local.breaker
+            before, unsaved = local.snapshot()
             after, outputs = apply(before, event, self._now(), self._limits)
             changes = [output for output in outputs if isinstance(output, Changed)]
-            if after == before or self._write(local, after, changes):
+            if after == before or self._write(local, after, unsaved, changes):
                 return outputs
         log.error("circuit breaker update failed: too many conflicts", dependency=local.breaker.dependency)
         return ()
 
-    def _write(self, local: LocalBreakerState, after: Breaker, changes: Sequence[Changed]) -> bool:
+    def _write(
+        self, local: LocalBreakerState, after: Breaker, earlier: Sequence[Changed], changes: Sequence[Changed]
+    ) -> bool:
         """Store the new state. On a version conflict, or if the database time is unknown, reload and return False."""
-        unsynced = False
+        history, unsaved = (*earlier, *changes), None
         try:
-            if self._time[0] == NEVER or not self._store.compare_and_set(after, changes, process=self._process):
+            if self._time[0] == NEVER or not self._store.compare_and_set(after, history, process=self._process):
                 self._reload()
                 return False
             after = replace(after, version=after.version + 1)
         except StoreUnavailable as error:
-            self._urgent = unsynced = True
+            self._urgent, unsaved = True, history
             log.warning("breaker changed for this process only", dependency=after.dependency, reason=error.reason)
-        self._update_local(local, after, self._clock(), unsynced=unsynced)
+        self._update_local(local, after, self._clock(), unsaved=unsaved)
         for change in changes:
             _log_transition(after.dependency, change.before, change.after, change.why, change.who)
             if change.after is State.CLOSED and change.before is not State.CLOSED:
@@ -328,9 +331,14 @@ class SharedBreakers:
                 _log_transition(name, previous.state, stored.state, stored.why, "")
 
     def _update_local(
-        self, local: LocalBreakerState, breaker: Breaker, requested_at: float, *, unsynced: bool = False
+        self,
+        local: LocalBreakerState,
+        breaker: Breaker,
+        requested_at: float,
+        *,
+        unsaved: Sequence[Changed] | None = None,
     ) -> Breaker | None:
-        previous = local.update(breaker, self._clock(), requested_at=requested_at, unsynced=unsynced)
+        previous = local.update(breaker, self._clock(), requested_at=requested_at, unsaved=unsaved)
         self._limited = frozenset(name for name, local in self._local_states.items() if local.breaker.is_limited())
         self._outliers = frozenset(
             (name, order_id)

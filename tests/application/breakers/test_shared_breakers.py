@@ -1,6 +1,7 @@
 """Tests of circuit breakers shared between processes, using a fake clock."""
 
 from datetime import timedelta
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -380,6 +381,25 @@ def test_every_process_logs_transitions(fleet: Fleet) -> None:
             "after": "open",
             "reason": "20 of the last 20 calls failed",
         }
+
+
+@pytest.mark.parametrize("refreshes_first", [False, True])
+def test_the_history_has_no_gap_after_a_change_during_a_store_outage(fleet: Fleet, refreshes_first: bool) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    fleet.store_down, fleet.backlog = True, 1000
+    calls(breakers, LIMITS.permits - 1)
+    fleet.store_down = False
+    for _ in range(2):
+        fleet.seconds += 1
+        if refreshes_first:
+            breakers.refresh()
+        assert bool(breakers.grant("payment", 1)) is not refreshes_first
+
+    history = [(row.before, row.after) for row in reversed(fleet.store.transitions())]
+    states = [State.CLOSED, State.OPEN, State.HALF_OPEN, *([] if refreshes_first else [State.RECOVERING])]
+    assert (history, fleet.state()) == (list(pairwise(states)), states[-1])
 
 
 def test_store_outage_is_logged_once(fleet: Fleet) -> None:
