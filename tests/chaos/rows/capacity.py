@@ -6,6 +6,7 @@ import resource
 from typing import TYPE_CHECKING
 
 from tests.chaos.matrix import row
+from tests.chaos.rows.database import RESTART_ERRORS
 from tests.chaos.run import SCALE, Run
 from tests.faults import signals
 from tests.waiting import await_that
@@ -106,4 +107,6 @@ def random_faults(run: Run) -> None:
 
 
 for suffix in ("", "b", "c", "d", "e"):  # the row number is part of the random seed
-    row(f"F100{suffix}", "a random sequence of 12 faults", group=GROUP, level="N", outage_s=60)(random_faults)
+    row(f"F100{suffix}", "a random sequence of 12 faults", group=GROUP, level="N", outage_s=60, errors=RESTART_ERRORS)(
+        random_faults
+    )

@@ -37,13 +37,17 @@ except psycopg.OperationalError:
 def packets_are_lost(run: Run) -> None:
     if reason := network_namespace.skip_reason():
         raise UnsupportedEnvironment(reason)
-    shop, worker = run.shop, run.shop.role("worker-1")
+    shop, worker, other = run.shop, run.shop.role("worker-1"), run.shop.role("worker-2")
     with network_namespace.NetworkNamespace() as namespace:
         namespace.bridge(shop.cluster.port, shop.gateway_port)
         worker.restart(**namespace.environment, DATABASE_URL=shop.dsn, ORDERWRIGHT_GATEWAY_URL=shop.gateway_url)
-        shop.configure_simulator(latency={"fixed_ms": 300})
+        other.kill()  # it would claim every batch before the slower worker behind the bridge
+        shop.configure_simulator(latency={"fixed_ms": 1000})
         with run.load(40), _probe(namespace, shop.dsn) as probe:
             run.await_started(1)
+            registrations = other.log.read_text().count('"registered"')
+            other.ensure()
+            await_that(lambda: other.log.read_text().count('"registered"') > registrations, within_s=30)
             took = run.measure_takeover_s("worker-1", namespace.drop_packets, within_s=3 * LEASE_S)
             run.record_fault()
             failed_after_s = float(probe.communicate("go\n", timeout=30)[0])
