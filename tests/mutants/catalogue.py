@@ -167,8 +167,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
         Edit(
             "application/breakers/shared_breakers.py",
-            "not self._store.compare_and_set(after, changes, process=self._process):",
-            "self._store.compare_and_set(after, changes, process=self._process) is None:",
+            "not self._store.compare_and_set(after, history, process=self._process):",
+            "self._store.compare_and_set(after, history, process=self._process) is None:",
         ),
     ),
     _mutant(
