@@ -171,6 +171,7 @@ class _OrderRunner:
         self._carried: dict[JobKey, Job] = {}
         self._deferred: list[Job] = []
         self._left_for_others: set[JobKey] = set()
+        self._skipped: set[JobKey] = set()
         self._stock_before = context.stock.savepoint()
 
     def conclude(self, job: Job, response: Answer | Exception) -> None:
@@ -178,6 +179,8 @@ class _OrderRunner:
             # Ignore errors of obsolete jobs. A job whose call may have taken effect never becomes obsolete.
             if job.key in self._current().desired_jobs:
                 self._handle_error(job, response)
+            else:
+                self._skipped.add(job.key)
             return
         self._attempt(job, lambda: steps.conclude(self._view, job, response, self._context))
 
@@ -185,7 +188,7 @@ class _OrderRunner:
         if self._view.order.placed is None:
             self._failures[job.key] = GiveUp(reason="there is no such order")  # no stream to record StepFailed in
         elif job.key not in (required := self._current().desired_jobs):
-            return
+            self._skipped.add(job.key)
         elif (decision := self._options.retry_decider.crashed(job)) is not None:
             self._give_up(job, decision)
         else:
@@ -227,6 +230,7 @@ class _OrderRunner:
     def result(self, inputs: Inputs) -> AdvanceResult:
         required, jobs = self._current().desired_jobs, inputs.jobs()
         touched = {job.key: job for job in jobs}
+        self._requeue_skipped_jobs(required)
         self._fail_jobs_without_progress(touched, required)
         settled = [self._disposition(job, required) for job in touched.values()]
         waiting = [*self._current().expedited(self._initial_jobs), *self._waiting_for_freed_stock()]
@@ -262,6 +266,12 @@ class _OrderRunner:
                 *((Step.ALLOCATE, order_id) for order_id in waiting),
             ),
         )
+
+    def _requeue_skipped_jobs(self, required: Mapping[JobKey, DesiredJob]) -> None:
+        """Requeue jobs that were obsolete when their turn came, but that a later step made required again."""
+        now = self._context.now
+        for key in self._skipped & required.keys():
+            self._rescheduled[key] = StepResult(again_after=max(required[key].due or now, now) - now)
 
     def _fail_jobs_without_progress(self, touched: Mapping[JobKey, Job], required: Collection[JobKey]) -> None:
         """Fail jobs that did nothing but are still required, because they would repeat forever."""

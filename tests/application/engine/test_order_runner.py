@@ -1,6 +1,7 @@
 """Test the events, external calls and job states that result from advancing one order, without a store."""
 
 from collections.abc import Sequence
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -18,9 +19,11 @@ from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.order import CancellationRequested, CancelReason
+from orderwright.domain.order.events import EditRequested
 from orderwright.domain.outside import Answer
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.scheduling import EDIT
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.stock import Stock
@@ -148,6 +151,16 @@ def test_expected_stock_version_excludes_new_events() -> None:
 def test_obsolete_job_finishes_without_events() -> None:
     result = advance(PLACED, run(Step.LABEL, 1))
     assert (states(result), names(result)) == (["done"], [])
+
+
+def test_a_job_that_is_obsolete_only_during_a_cancellation_is_requeued() -> None:
+    edit = EditRequested(number=1, units=(units(CUPS, 1),), lines=(), by="staff", note="", at=NOON)
+    rejected = outside.RiskVerdict(decision="reject", score=99)
+    result = advance(views.view_after(edit, view=PLACED), run(Step.CANCEL, EDIT), answers=[(run(Step.RISK), rejected)])
+    assert names(result) == ["RiskAssessed", "CancellationRequested", "LinesCancelled"]
+    [requeued] = [item for item in result.append_request.settled if item.key.step is Step.CANCEL]
+    assert (requeued.state, requeued.due_in) == ("answered", timedelta(0))
+    assert names(advance(result.order.view, run(Step.CANCEL, EDIT))) == ["EditRefused", "OrderClosed"]
 
 
 def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter_without_an_event() -> None:
