@@ -31,6 +31,7 @@ from tests.chaos.fake_providers import FakeProviders, fake_providers
 from tests.chaos.load import Order
 from tests.checker.evidence import Evidence
 from tests.checker.sources import read_ledger
+from tests.checker.verdict import Verdict
 from tests.e2e.program import ProcessResult
 from tests.faults.postgres import Cluster
 from tests.postgres_operations.backups import GUIDE, execute, run_script
@@ -73,6 +74,7 @@ _SETTINGS = {
     "easypost_poll_s": "0.5",
     "webhook_allowed_networks": "127.0.0.1",
 }
+_HEAD = "SELECT max(position) FROM events"
 _IS_IDLE = """
     SELECT NOT EXISTS (
             SELECT FROM step_runs WHERE state <> 'dead' AND step <> 'allocate' AND due_at < now() + interval '1 minute')
@@ -130,6 +132,15 @@ class Shop(Deployment):
         """Wait until the orders are in these stages, only backorders have work left, and the read models are current."""
         expected = {order_id: stage for stage, order_ids in stages.items() for order_id in order_ids}
         self.wait(lambda: expected.items() <= self.stages().items() and self.query(_IS_IDLE) == [(True,)])
+
+    def run_checker(self) -> tuple[Evidence, Verdict]:
+        """Repeat the check if the log grows meanwhile, because a poll of Stripe's events can start jobs at any time."""
+        while True:
+            head = self.query(_HEAD)
+            self.settle()
+            result = super().run_checker()
+            if self.query(_HEAD) == head:
+                return result
 
     def wait(self, condition: Callable[[], object]) -> None:
         jobs = "SELECT order_id, step, state, last_error FROM step_runs"
