@@ -135,12 +135,13 @@ class Shop(Deployment):
 
     def run_checker(self) -> tuple[Evidence, Verdict]:
         """Repeat the check if the log grows meanwhile, because a poll of Stripe's events can start jobs at any time."""
-        while True:
+        for _ in range(10):
             head = self.query(_HEAD)
             self.settle()
             result = super().run_checker()
             if self.query(_HEAD) == head:
                 return result
+        raise AssertionError("the workers added events during each of 10 checks")
 
     def wait(self, condition: Callable[[], object]) -> None:
         jobs = "SELECT order_id, step, state, last_error FROM step_runs"
