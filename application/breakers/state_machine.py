@@ -58,7 +58,7 @@ def apply(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> Stat
     return after, (*lapsed, *outputs)
 
 
-def _dispatch(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> StateAndOutputs:  # noqa: C901, PLR0911, PLR0912 - one case per input type
+def _dispatch(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> StateAndOutputs:  # noqa: PLR0911 - one case per input type
     match event:
         case Trip():
             return _trip(breaker, event, now, limits)

@@ -41,7 +41,7 @@ from orderwright.domain.fulfillment.state import Fulfillment
 from orderwright.domain.values import subtract_units
 
 
-def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: C901, PLR0911 - one case per command
+def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: PLR0911 - one case per command
     """Return the events that `command` produces; none if it was already applied.
 
     Raises `CommandRefused` if the current state does not allow the command.

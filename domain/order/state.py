@@ -189,7 +189,7 @@ def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Uni
     )
 
 
-def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
+def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912 - one case per event
     """Return the state after applying `event`."""
     match event:
         case OrderPlaced():

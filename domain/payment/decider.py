@@ -60,7 +60,7 @@ from orderwright.domain.payment.state import OpenOperation, Payment, evolve
 from orderwright.domain.values import Money
 
 
-def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
+def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:  # noqa: PLR0911 - one case per command
     """Return the events that `command` produces; none if it was already applied.
 
     Raises `CommandRefused` if the current state does not allow the command.

@@ -70,7 +70,7 @@ def is_capture_id(fulfillment_id: str) -> bool:
     return "+s" in fulfillment_id
 
 
-def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: C901, PLR0911, PLR0912 - one case per event
+def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: PLR0911 - one case per event
     """Return the state after applying an event for which `edit_of` is not 0."""
     if isinstance(event, events.AuthorizationStarted):
         return Surcharge(amount=event.amount, open_key=event.key, open_since=event.at, calls=1)

@@ -130,7 +130,7 @@ def is_relevant(view: OrderView, check: Check) -> bool:
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
 
 
-def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: C901, PLR0911, PLR0912 - one case per cause
+def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per cause
     """Return the problem, the next step in words, and its CLI command."""
     number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
     order_id, warehouse = shell_quote_id(view.order_id), parcel.created.warehouse if parcel.created else ""

@@ -25,7 +25,7 @@ def hold_label(hold: Hold) -> str:
     return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
 
 
-def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911, PLR0912 - one case per reason
+def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
     """Return what the order's state shows about the cause of an active hold, or an empty string."""
     payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
     if hold.is_named and hold.reason is HoldReason.SHOP_CHANGE and (read := view.process.shop.last_read):
@@ -62,7 +62,7 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: C901, PLR0911, PLR09
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
-def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: C901, PLR0911, PLR0912 - one case per reason
+def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per reason
     """Return the next step in words, and the name and options of its CLI command."""
     holds, value = view.order.holds, value_remaining(view).amount
     reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name

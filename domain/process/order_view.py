@@ -155,7 +155,7 @@ def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Proce
     return process
 
 
-def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: C901, PLR0911, PLR0912 - one case per event
+def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
     """Return the state after applying `event`."""
     match event:
         case DelayEmailPrepared():

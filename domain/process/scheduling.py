@@ -396,7 +396,7 @@ def release_date(view: OrderView) -> datetime | None:
     return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
 
 
-def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:  # noqa: C901 - one branch per parcel state
+def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the next jobs for each fulfillment."""
     order = view.order
     unknown = view.payment.open is not None and view.payment.open.unknown

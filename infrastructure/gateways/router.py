@@ -155,7 +155,7 @@ class GatewayRouter:
         for close in self.close_callbacks:
             close()
 
-    def _call(self, request: Request) -> Answer:  # noqa: C901, PLR0911, PLR0912 - one case per service
+    def _call(self, request: Request) -> Answer:  # noqa: PLR0911 - one case per service
         match request:
             case AuthorizePayment() | CapturePayment() | VoidPayment() | RefundPayment():
                 return self._call_payments(request)

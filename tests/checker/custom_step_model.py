@@ -101,7 +101,7 @@ def _is_legal(event: Event, run: StepRun, step: Row | None, *, was_restored: boo
             return event.type == "CustomStepUndone" and run.state == "undoing"
 
 
-def _next_run(run: StepRun, event: Event) -> StepRun:  # noqa: C901, PLR0911, PLR0912 - one case per transition
+def _next_run(run: StepRun, event: Event) -> StepRun:  # noqa: PLR0911 - one case per transition
     data, accepted = event.data, "done" if run.early else "waiting"
     match event.type.removeprefix("CustomStep"), data.get("outcome"):
         case "Started", _:

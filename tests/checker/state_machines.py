@@ -489,7 +489,7 @@ def _early_reauthorizations(events: Sequence[Event]) -> Iterator[str]:
                 pass
 
 
-def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR0912 - one case per rule
+def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
     types = [event.type for event in events]
     for index, event in enumerate(events):
         earlier = types[:index]
@@ -529,7 +529,7 @@ def _stock_rules(events: Sequence[Event]) -> Iterator[str]:
     yield from (f"{event.type} is not a stock event" for event in events if event.type not in _STOCK)
 
 
-def _process_rules(events: Sequence[Event]) -> Iterator[str]:  # noqa: C901, PLR0912 - one case per event
+def _process_rules(events: Sequence[Event]) -> Iterator[str]:
     done: set[tuple[str, int, int]] = set()
     failed: set[tuple[str, int, int]] = set()
     yield from step_violations(events)

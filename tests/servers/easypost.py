@@ -138,7 +138,7 @@ class FakeEasyPost:
         }
         return after.get(fault, response)
 
-    def _route(self, method: str, path: list[str], query: dict[str, list[str]], body: Json) -> tuple[int, Any]:  # noqa: C901, PLR0911 - one case per route
+    def _route(self, method: str, path: list[str], query: dict[str, list[str]], body: Json) -> tuple[int, Any]:  # noqa: PLR0911 - one case per route
         match method, *path:
             case "POST", "v2", "shipments":
                 return self._create(body["shipment"]) if body.get("shipment") else (422, RECORDED["error"])

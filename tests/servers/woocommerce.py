@@ -256,7 +256,7 @@ class FakeWooCommerce(FakeShop):
         if request.method != "GET" and not self.can_write:
             raise ApiError(401, "woocommerce_rest_authentication_error")
 
-    def _get(self, path, query, headers):  # noqa: C901, PLR0911, PLR0912 - one case per route
+    def _get(self, path, query, headers):  # noqa: PLR0911 - one case per route
         match path:
             case ["orders"]:
                 return [self._view_order(order) for order in _page(self._find_orders(query), query, headers)]

@@ -112,7 +112,7 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
     return pending
 
 
-def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:  # noqa: C901, PLR0912 - one case per response
+def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     if (surcharge := view.payment.surcharges.get(key.part)) is None:
         raise unexpected_response(key, response)
     if surcharge.open is None or surcharge.calls != key.ordinal:

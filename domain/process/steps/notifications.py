@@ -65,7 +65,7 @@ def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, con
     return StepResult(changes=((process_stream(key.order_id), (done,)),))
 
 
-def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: C901, PLR0911, PLR0912 - one case per email
+def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR0911 - one case per email
     template, number, return_email = parse_email(key.ordinal)
     if return_email:
         return _return_email(view, number, return_email)

@@ -89,7 +89,7 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
     return StepResult(changes=request_sync(view, reason, context))
 
 
-def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: C901, PLR0911, PLR0912 - one case per step
+def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
     order, payment = view.order, view.payment
     match key.step:
         case Step.HAND_OVER | Step.PICK:

@@ -50,7 +50,7 @@ class Call(NamedTuple):
     def answer(self) -> outside.Answer:
         return self.lost.answer
 
-    def describe(self) -> str:  # noqa: C901, PLR0911, PLR0912 - one case per result
+    def describe(self) -> str:  # noqa: PLR0911 - one case per result
         """Return what the provider did, for an operator."""
         parcel = f"parcel {self.job.part}"
         match self.answer:
