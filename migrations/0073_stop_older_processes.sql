@@ -1,0 +1,3 @@
+-- Storage format 15. Older processes cannot read its events.
+
+SELECT end_older_processes();
