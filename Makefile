@@ -15,7 +15,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
 demo: venv-run ## process all sample orders and show the result (ARGS goes to the demo)
@@ -83,6 +83,10 @@ drill: venv-dev ## run local clusters and kill, freeze or disconnect each node i
 .PHONY: mutants
 mutants: venv-dev ## inject known bugs and verify that the checker finds each (ARGS="M2 M9" selects some)
 	@$(BIN)/python -m tests.mutants $(ARGS)
+
+.PHONY: mutation-score
+mutation-score: venv-dev ## count how many of 300 random mutants in money and stock code the tests catch (SEED=1)
+	@$(BIN)/python -m tests.mutation_score --seed $(or $(SEED),1) $(ARGS)
 
 .PHONY: simulate
 simulate: venv-dev ## run the pipeline under simulated faults, thousands of seeds on all cores (SEEDS=10000; ARGS="--seed 123 --trace")
