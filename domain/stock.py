@@ -127,7 +127,8 @@ class IncomingStockCancelled(Event, frozen=True, kw_only=True):
 class StockTransferred(Event, frozen=True, kw_only=True):
     """Units left for the warehouse `destination`, reducing the quantity on hand.
 
-    A negative `quantity` reverses the part of a cancelled transfer that never arrived.
+    A negative `quantity` reverses the part of a transfer that never arrived at `destination`. If it arrived somewhere
+    else, a second event names that warehouse, which can be the sender itself.
     """
 
     quantity: int
@@ -233,9 +234,13 @@ class Expect(Struct, frozen=True, kw_only=True):
 
 
 class Record(Struct, frozen=True, kw_only=True):
-    """Record a count, a transfer or the cancellation of a delivery."""
+    """Record a count, or a change to a transfer or delivery.
 
-    event: StockCounted | StockTransferred | IncomingStockCancelled
+    With `has_left`, a transfer needs no free units, because it only corrects where earlier units went.
+    """
+
+    event: BookingEvent
+    has_left: bool = False
 
 
 StockCommand = Receive | Allocate | Backorder | Leave | Release | ConfirmShipped | Adjust | Expect | Record
@@ -377,7 +382,7 @@ def _receive(command: Receive, stock: Stock) -> Sequence[StockEvent]:
 
 def _record(command: Record, stock: Stock) -> Sequence[StockEvent]:
     event, free = command.event, max(0, stock.available())
-    if isinstance(event, StockTransferred) and event.quantity > free:
+    if isinstance(event, StockTransferred) and event.quantity > free and not command.has_left:
         raise CommandRefused(
             f"cannot transfer {event.quantity} unit(s): {stock.on_hand} are on hand, and {free} of them are not needed "
             "for orders",
