@@ -138,3 +138,8 @@ def test_an_order_from_before_the_definition_is_named_and_can_get_assembled_unit
     shop.do(c.CreateReturn("o1"))
     with pytest.raises(CommandRefused, match="is a bundle"):
         shop.do(c.ReceiveReturn("o1", number=1, restock=True))
+
+
+def test_a_digital_bundle_needs_no_stock(shop):
+    shop.order(SET | {"digital": True}, CUP)
+    assert shop.backorders() == {2: 1}

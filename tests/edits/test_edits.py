@@ -3,6 +3,7 @@
 from contextlib import closing
 
 import pytest
+from msgspec import structs
 
 from orderwright import CommandRefused
 from orderwright import commands as c
@@ -11,6 +12,7 @@ from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
 from orderwright.domain.process.edits import revision
 from orderwright.domain.values import Money
+from tests.domain.examples import CUPS, POT
 from tests.returns.shop import ReturnsShop
 
 TOTAL = 4499
@@ -70,6 +72,13 @@ def test_swapping_part_of_a_line_moves_its_value_to_the_cent(shop):
     for _ in range(2):
         assert edit(shop, swap=[c.Swap(line=1, sku="lid", quantity=1)]).effect.total.amount == TOTAL
     assert finish(shop) == ("delivered", TOTAL)
+
+
+def test_a_swapped_unit_takes_its_part_of_the_tax_and_the_discount(shop):
+    shop.submit(lines=(structs.replace(CUPS, tax=150, discount=90), POT))
+    edit(shop, swap=[c.Swap(line=1, sku="lid", quantity=1)])
+    lid = shop.view("o1").order.placed.lines[-1]
+    assert (lid.amount, lid.tax, lid.discount) == (334, 50, 30)
 
 
 def test_a_lower_total_captures_less(shop):

@@ -215,6 +215,30 @@ def test_money_that_staff_have_refunded_covers_no_edit(open_shop):
         add_lid(shop)
 
 
+def hold_with_money_to_spare(open_shop, cups):
+    """Return a shop whose prepaid order is held and has had cups removed."""
+    shop = open_shop("prepaid")
+    shop.do(c.HoldOrder("o1"))
+    shop.do(c.EditOrder("o1", remove={1: cups}))
+    return shop
+
+
+def test_an_edit_never_charges_more_than_staff_approved(open_shop):
+    shop = hold_with_money_to_spare(open_shop, cups=1)
+    shop.stripe.post("refunds", {"payment_intent": shop.own, "amount": 300})
+    shop.handler.execute(SyncPayment("o1"), actor="staff")
+    approved = shop.do(c.EditOrder("o1", add=LID, payment=shop.token("saved card"))).effect.surcharge
+    assert (approved.amount, outcome(shop), charges(shop)) == (366, "payment_changed", [TOTAL])
+
+
+def test_disputed_money_covers_no_edit(open_shop):
+    shop = hold_with_money_to_spare(open_shop, cups=3)
+    shop.stripe.dispute(shop.own)
+    shop.do(SyncPayment("o1"))
+    with pytest.raises(CommandRefused, match="costs EUR 7.00 more"):
+        add_lid(shop)
+
+
 def test_the_previews_of_later_commands_span_both_payments(open_shop):
     shop = open_shop()
     add_lid(shop, shop.token("saved card"))

@@ -154,6 +154,15 @@ def test_units_that_are_sold_at_any_point_of_a_pass_are_not_offered_again(connec
     assert state["free"] <= 90, "some sales fell into a pass"
 
 
+def test_the_units_of_an_order_that_is_listed_but_not_read_are_not_offered_again(connect):
+    shop = connect(publish_stock=True)
+    shop.sync()
+    shop.fake.checkout({"CUP": 5})
+    shop.advance(10)
+    shop.sync(limit_s=0)
+    assert shop.fake.available("CUP") == 15
+
+
 def test_an_outage_opens_the_breaker_and_loses_nothing(connect):
     shop = connect(settings={"breaker_minimum_calls": 5, "breaker_open_s": 0.001, "breaker_open_cap_s": 0.001})
     order = shop.fake.checkout({"CUP": 1})

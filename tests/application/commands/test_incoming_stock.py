@@ -116,3 +116,11 @@ def test_a_killed_transfer_moves_nothing_and_can_be_repeated(shop, database, tmp
     assert (shop.stock().on_hand, outstanding(shop, "MAIN")) == (10, {})
     assert subprocess.call(command, cwd=tmp_path, env=env, timeout=60) == 0
     assert (shop.stock().on_hand, outstanding(shop, "MAIN")) == (6, {"t1": 4})
+
+
+def test_only_the_units_that_were_sent_count_as_transferred(shop):
+    shop.receive("cup", 5)
+    do(shop, TRANSFER)
+    do(shop, c.ReceiveStock("south", "cup", 7, delivery="t1"))
+    receipt = shop.store.read({"stock-south+cup": 0})[-1].event
+    assert (receipt.quantity, receipt.transferred) == (7, 5)

@@ -8,6 +8,7 @@ from threading import Barrier
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.commands.count_batches import CountRun
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.stock import AllocationReleased
@@ -119,6 +120,23 @@ def test_a_large_change_needs_confirmation(stocked, recorded, counted, is_large)
             count(stocked, counted)
     count(stocked, counted, confirm=is_large)
     assert stocked.stock().on_hand == counted
+
+
+def test_a_packed_parcel_that_had_left_is_not_added_to_a_count(stocked):
+    stocked.submit()
+    stocked.do(c.PackParcel("o1", lines={1: 3, 2: 1}))
+    stocked.handler.execute(c.ShipParcel("o1", tracking="T"), actor="staff")
+    at = stocked.store.now()
+    stocked.work()
+    count(stocked, 11, at=at, packed_included=False)
+    assert stocked.stock().on_hand == 11
+
+
+def test_gains_do_not_hide_a_large_write_off_in_a_file(stocked):
+    counts = [c.CountStock("north", sku, quantity) for sku, quantity in {"cup": 0, "pot": 1, "lid": 40}.items()]
+    run = CountRun(stocked.handler, actor="staff", key="file")
+    run.review(counts, lambda *_: None)
+    assert run.doubt() == "the counts write off 29 of the 30 recorded units"
 
 
 def test_a_later_adjustment_may_cover_the_same_difference(stocked):

@@ -282,6 +282,16 @@ def test_only_a_whole_unshipped_order_of_our_own_can_be_cancelled(site, monkeypa
     )
 
 
+def test_a_customer_cannot_cancel_a_packed_parcel(site):
+    site.pipeline = Pipeline(site.new_runtime(warehouse_service="manual"))
+    visitor = site.submit("A-1")
+    assert "Cancel this order" in visitor.unlock()
+    site.do(c.PackParcel("A-1", lines={1: 3}))
+    assert "can no longer be cancelled" in visitor.post("cancel")
+    site.do(c.UnpackParcel("A-1", parcel=1))
+    assert "Cancel this order" in visitor.get()
+
+
 def test_a_pickup_order_shows_its_store_and_gets_no_return_label(site):
     visitor = site.submit("A-1", service="pick-up", language="de-AT")
     site.do(c.MarkReadyForPickup("A-1", parcel=1))
