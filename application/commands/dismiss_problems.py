@@ -39,7 +39,7 @@ class DismissItem(OrderCommand):
             return ()
         backordered = [item for item in possible_unknown_skus(view).values() if item.key == self.item]
         item = _find(backordered or order_items(view), self.item, "open item with the key")
-        if not (item.kind.dismissible and item.dismissible):
+        if not item.dismissible:
             raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
         note = context.encrypt(view, self.note)
         event = AttentionDismissed(item=item.key, by=context.actor, note=note, at=context.now)

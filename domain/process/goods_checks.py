@@ -1,6 +1,7 @@
 """Find the open requests to check a parcel or the stock, and explain them to an operator."""
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -8,7 +9,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
-from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.process.actions import Action, ActionName, Condition
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
@@ -130,74 +131,95 @@ def is_relevant(view: OrderView, check: Check) -> bool:
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
 
 
-def explain(view: OrderView, check: Check) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per cause
-    """Return the problem, the next step in words, and its CLI command."""
+def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: PLR0911 - one case per cause
+    """Return the problem, the next step in words, and its actions."""
     number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
-    order_id, warehouse = shell_quote_id(view.order_id), parcel.created.warehouse if parcel.created else ""
-    dismiss = f"orderwright attention dismiss {order_id} {check.key} --reason ..."
-    recount = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
+    warehouse = parcel.created.warehouse if parcel.created else ""
+    dismiss = Action(ActionName.DISMISS, view.order_id, item=check.key)
+    report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)
+    report_if_left = replace(report, when=Condition.PARCEL_LEFT)
+    counts = _correct_stock(ActionName.COUNT_STOCK, warehouse, check.request.units)
     match check.request.cause:
         case "shortage" | "removal" if parcel.has_left():
             return (
                 f"Parcel {number} has shipped, and may have contained {units} that had been removed from it",
                 "Report all units that it contained.",
-                f"orderwright parcels shipped {order_id} --parcel {number} --line LINE:QUANTITY",
+                (report, dismiss),
             )
         case "shortage":
-            return _shortage(number, units, parcel), _SHORTAGE_ACTION, dismiss
+            return _shortage(number, units, parcel), _SHORTAGE_ACTION, (dismiss, report_if_left, *counts)
         case "removal" if check.added:
             problem = (
                 f"Parcel {number} may already be packed with {units}, which must no longer ship in it, and without "
                 f"{format_units(check.added)}, which an edit added to it"
             )
-            return problem, _SWAP_ACTION, dismiss
+            return problem, _SWAP_ACTION, (dismiss, report_if_left, *counts)
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
-            return problem, _REMOVAL_ACTION, dismiss
+            return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
         case "addition" if parcel.has_left():
             problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
-            return problem, _SHIPPED_ADDITION_ACTION, dismiss
+            return problem, _SHIPPED_ADDITION_ACTION, (dismiss, *_claims(view, check))
         case "addition":
             problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
-            return problem, _ADDITION_ACTION, dismiss
+            return problem, _ADDITION_ACTION, (dismiss, report_if_left)
         case "delay":
             problem = f"A write-off took {units} from this order, which now waits for stock"
-            return problem, "Tell the customer about the delay, then dismiss this item.", dismiss
+            return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
         case "count":
             problem = f"A write-off removed {units} at {warehouse} while parcel {number} or others may have been packed"
-            return problem, _COUNT_ACTION, dismiss
+            return problem, _COUNT_ACTION, (dismiss, *counts)
         case "deduction":
-            return (
-                f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong",
-                recount,
-                dismiss,
-            )
+            problem = f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong"
+            return problem, _DEDUCTION_ACTION, (dismiss, *counts)
         case "undeducted":
-            write_offs = "; ".join(
-                f"orderwright stock adjust {warehouse} {shell_quote_id(item.sku)} -{item.quantity} --reason ..."
-                for item in check.request.units
+            problem = (
+                f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from"
             )
-            return (
-                f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from",
-                f"If the recorded stock still includes these units, write them off ({write_offs}). {_UNDEDUCTED_END}",
-                dismiss,
-            )
+            write_offs = _correct_stock(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
+            return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs)
 
 
-def explain_repacking(view: OrderView, number: int) -> tuple[str, str, str]:
+def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> list[Action]:
+    """Return one action per SKU. All of them apply, each if its SKU's stock is wrong."""
+    quantities = Counter[str]()
+    for item in units:
+        quantities[item.sku] += item.quantity
+    action = Action(name, warehouse=warehouse, when=Condition.STOCK_IS_WRONG, then_dismiss=True)
+    return [replace(action, sku=sku, quantity=quantity) for sku, quantity in quantities.items()]
+
+
+def _claims(view: OrderView, check: Check) -> list[Action]:
+    """Return the ways to compensate for added units that a shipped parcel may have lacked."""
+    reship = Action(
+        ActionName.RESHIP_PARCEL,
+        view.order_id,
+        parcel=check.parcel,
+        units=check.request.units,
+        reason="lost",
+        when=Condition.PARCEL_LACKED_UNITS,
+        then_dismiss=True,
+    )
+    return [reship, replace(reship, name=ActionName.REFUND_PARCEL)]
+
+
+def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Action, ...]]:
     """Like `explain`, for a parcel that changed or was cancelled after it was recorded as packed."""
     parcel = view.fulfillments[number]
-    unpack = f"orderwright parcels unpack {shell_quote_id(view.order_id)} --parcel {number}"
+    actions = (  # no dismissal, because stock counts would keep relying on the outdated record
+        Action(ActionName.UNPACK_PARCEL, view.order_id, parcel=number),
+        Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT),
+    )
     if parcel.stood_down:
         problem = f"Parcel {number} is packed with {format_units(parcel.packed)}, but was cancelled"
-        return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", unpack
+        return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", actions
     surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
     steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
     problem = f"Parcel {number} changed after it was packed: {' and '.join(steps) or 'replace its label'}"
-    return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", unpack
+    return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", actions
 
 
-_IF_IT_LEFT = "If it has left, report all units in it (orderwright parcels shipped --line)."
+_IF_IT_LEFT = "If it has left, report all units in it."
 _REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
 _SWAP_ACTION = (
     "Correct the contents, and the stock if a count missed the removed units. Then dismiss this item, or scan the "
@@ -207,22 +229,26 @@ _COUNT_ACTION = (
     "If the write-off came from a count that missed packed parcels, add back their units. Then dismiss this item."
 )
 _SHORTAGE_ACTION = (
-    "Look for the parcel. If it ships with these units, report all units in it (orderwright parcels shipped --line), "
-    "so that they do not ship again. Otherwise, add any units that you unpack to the stock and dismiss this item."
+    "Look for the parcel. If it ships with these units, report all units in it, so that they do not ship again. "
+    "Otherwise, add any units that you unpack to the stock and dismiss this item."
 )
 _REMOVAL_ACTION = (
     "Take the units out, and correct the stock if a count missed them. Then dismiss this item. If they have left, "
-    "report all units in the parcel (orderwright parcels shipped --line)."
+    "report all units in the parcel."
 )
 _ADDITION_ACTION = (
-    "Put the units in, then dismiss this item. If the parcel has left without them, report the units that it contained "
-    "(orderwright parcels shipped --line), so that the others ship separately."
+    "Put the units in, then dismiss this item. If the parcel has left without them, report the units that it "
+    "contained, so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
-    "The units are recorded as shipped and are charged. If the parcel lacked them, send them (orderwright parcels "
-    "reship --problem lost --line) or refund them (parcels refund), and correct the stock. Then dismiss this item."
+    "The units are recorded as shipped and are charged. If the parcel lacked them, reship or refund them as lost, and "
+    "correct the stock. Then dismiss this item."
 )
-_UNDEDUCTED_END = "Then dismiss this item. The stock report shows the units as a write-off, not as shipped."
+_DEDUCTION_ACTION = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
+_UNDEDUCTED_ACTION = (
+    "If the recorded stock still includes these units, write them off. Then dismiss this item. The stock report shows "
+    "the units as a write-off, not as shipped."
+)
 
 
 def _shortage(number: int, units: str, parcel: Fulfillment) -> str:

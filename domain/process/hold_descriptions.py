@@ -3,13 +3,16 @@
 The explanations never quote staff notes, because a note may contain personal data.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
 from orderwright.domain.process import fraud_alerts
+from orderwright.domain.process.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.lost_shipments import exceeds_lost_capture, unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
@@ -62,46 +65,45 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
-def hold_advice(view: OrderView, name: str) -> tuple[str, str, str]:  # noqa: PLR0911 - one case per reason
-    """Return the next step in words, and the name and options of its CLI command."""
+def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: PLR0911 - one case per reason
+    """Return the next step for an active hold."""
     holds, value = view.order.holds, value_remaining(view).amount
     reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
-    release = ("orders release", f"--reason {reason}" if is_unique else f"--name {name}")
+    release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
+    override = replace(release, when=Condition.SHIP_REGARDLESS)
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
     if name == STATUS_HOLD and view.process.shop.last_read:
-        return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", *release
+        return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
-        return "Decide the review at the payment provider. Release the hold only to ship without an approval.", *release
-    if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
-        return (
-            "Check the invoice and the API key's permissions at the payment provider, then release the order.",
-            *release,
+        return "Decide the review at the payment provider. Release the hold only to ship without an approval.", (
+            override,
         )
+    if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
+        action = "Check the invoice and the API key's permissions at the payment provider, then release the order."
+        return action, (release,)
     if reason is HoldReason.AWAITING_PAYMENT:
-        action = "Get a working payment method from the customer, or cancel the order."
-        return (action, "orders change", "--payment-token-file FILE") if view.payment.declined else (action, *release)
+        change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
+        actions = (change, cancel, release) if view.payment.declined else (release, change, cancel)
+        return "Get a working payment method from the customer, or cancel the order.", actions
     if reason is HoldReason.INCORRECT_ADDRESS:
-        return "Correct the address, or cancel the order.", *release
+        correct = Action(ActionName.CHANGE_ADDRESS, view.order_id)
+        return "Correct the address, or cancel the order.", (correct, cancel, override)
     if reason is HoldReason.NO_WAREHOUSE and not funding(view, value).unpaid:
         action = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
-        return action, *release
+        return action, (release, cancel)
     if reason is HoldReason.RECOVERY:
         return _recovery_advice(view, release)
     if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
-        if any(
-            parcel.voided and not (parcel.handed_over or parcel.stood_down) for parcel in view.fulfillments.values()
-        ):
-            return "Release the order to buy a new label, or report the parcel as shipped with another one.", *release
-        action = "Enter the parcel's details or service with `parcels set-details`, or fix the settings and release the order."
-        return action, *release
+        return _label_advice(view, release)
     if unpaid := funding(view, value).unpaid:
         action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
-        return action, "orders cancel", "--reason other"
+        return action, (cancel, override)
     action = "Review the order, then release or cancel it."
     if reason is HoldReason.PAYMENT_REVIEW:
         due = to_charge(view, value)
         action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
-    return action, *release
+    return action, (release, cancel)
 
 
 def is_unverified(view: OrderView) -> bool:
@@ -120,31 +122,45 @@ def _lack_of_warehouse(view: OrderView) -> str:
     return f"{', '.join(causes)}, and no other warehouse has the goods"
 
 
-def _recovery_advice(view: OrderView, release: tuple[str, str]) -> tuple[str, str, str]:
+def _label_advice(view: OrderView, release: Action) -> Advice:
+    parcels = {n: parcel for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)}
+    if any(parcel.voided for parcel in parcels.values()):
+        action = "Release the order to buy a new label, or report the parcel as shipped with another one."
+        return action, (release, *_reports_if_left(view, [n for n, parcel in parcels.items() if parcel.voided]))
+    details = [
+        Action(ActionName.SET_PARCEL_DETAILS, view.order_id, parcel=number)
+        for number, parcel in parcels.items()
+        if parcel.label_error
+    ]
+    return "Enter the parcel's details or service, or fix the settings and release the order.", (release, *details)
+
+
+def _reports_if_left(view: OrderView, parcels: Iterable[int]) -> list[Action]:
+    return [Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=n, when=Condition.PARCEL_LEFT) for n in parcels]
+
+
+def _recovery_advice(view: OrderView, release: Action) -> Advice:
     if numbers := unrecorded_parcels(view):
         if exceeds_lost_capture(view, numbers[0]):
             action = (
                 f"Parcel {numbers[0]} has shipped with only a part of its present contents. Report the units that "
                 "left, or repeat a lost cancellation of the others. Then release the order."
             )
-            return action, "parcels shipped", f"--parcel {numbers[0]} --line LINE:QUANTITY --tracking ..."
+            return action, (Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=numbers[0]),)
         action = (
             f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries and cancellations made after the backup, "
             "then release the order. That records the parcel as shipped, with all the units that it then contains."
         )
-        return action, *release
+        return action, (release,)
     due = to_charge(view, value_remaining(view).amount)
     effect = f"Releasing it ships the remaining goods and charges {_format(view, due) if due else 'nothing more'}."
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
+    unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
+    reports = _reports_if_left(view, unshipped)
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:
-        return (
-            f"If the order was cancelled after the backup, cancel it again. {effect}",
-            "orders cancel",
-            "--reason other",
-        )
-    action = (
-        "Repeat any lost cancellation, hold or address change. If goods have left, report them with `parcels shipped`."
-    )
-    return f"{action} Otherwise, release the order. {effect}", *release
+        return f"If the order was cancelled after the backup, cancel it again. {effect}", (cancel, release, *reports)
+    action = "Repeat any lost cancellation, hold or address change. If goods have left, report them as shipped."
+    return f"{action} Otherwise, release the order. {effect}", (release, cancel, *reports)
 
 
 def _label_problems(view: OrderView) -> Iterator[str]:

@@ -8,10 +8,11 @@ from msgspec import Struct
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_time, format_units
 from orderwright.domain.fulfillment import Fulfillment
-from orderwright.domain.id_encoding import decode_id, shell_quote_id
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import fraud_alerts, goods_checks, non_gateway_refunds
+from orderwright.domain.process.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.events import Debt, ShopChange
@@ -63,11 +64,6 @@ class Kind(StrEnum):
         """The display name."""
         return _LABELS.get(self) or self.replace("_", " ").capitalize()
 
-    @property
-    def dismissible(self) -> bool:
-        """Whether an operator may dismiss such an item instead of resolving it."""
-        return self in _DISMISSIBLE
-
 
 _LABELS = {
     Kind.UNPAID: "Shipped, not paid",
@@ -81,31 +77,14 @@ _LABELS = {
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",
 }
-_DISMISSIBLE = {
-    Kind.VOIDED_LABEL,
-    Kind.SHIPPED_AFTER_CANCEL,
-    Kind.PARCEL_CHECK,
-    Kind.STOCK_CHECK,
-    Kind.SHORTFALL,
-    Kind.DISPUTE,
-    Kind.PAYMENT_CHECK,
-    Kind.UNDELIVERED,
-    Kind.SHOP_CHANGE,
-    Kind.RETURN_LABEL,
-    Kind.EDIT,
-    Kind.HOLD,
-    Kind.FAILED_EMAIL,
-    Kind.UNKNOWN_SKU,
-}
 
 
 class Item(Struct, frozen=True, kw_only=True):
     """One problem of an order. The texts contain no personal data.
 
     `key` identifies the occurrence within the order. Dismissals store it, so its format must never change. `tag` is the
-    short form for order lists. `action` is the next step in words, and `command` the CLI command for it. For money
-    owed, `debt` is its source, or the number of the failed refund. An item can be dismissed only if both
-    it and its kind are `dismissible`.
+    short form for order lists. `action` is the next step in words, and `actions` are the ways to take it. For money
+    owed, `debt` is its source, or the number of the failed refund.
     """
 
     kind: Kind
@@ -113,10 +92,19 @@ class Item(Struct, frozen=True, kw_only=True):
     tag: str
     problem: str
     action: str
-    command: str
+    actions: tuple[Action, ...]
     amount: Money | None = None
     debt: Debt | int | None = None
-    dismissible: bool = True
+
+    @property
+    def command(self) -> str:
+        """The CLI command of the recommended action."""
+        return self.actions[0].command
+
+    @property
+    def dismissible(self) -> bool:
+        """Whether an operator may dismiss the item instead of resolving it."""
+        return any(action.name is ActionName.DISMISS for action in self.actions)
 
 
 Rule = Callable[[OrderView], Iterable[Item]]
@@ -167,7 +155,11 @@ def unknown_sku_item(order_id: str, sku: str) -> Item:
         tag="unknown SKU",
         problem=f"The order waits for {decode_id(sku)}, which no warehouse has ever received or expected",
         action="If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU.",
-        command=f"orderwright orders edit {shell_quote_id(order_id)} --swap LINE:SKU",
+        actions=(
+            Action(ActionName.SWAP_SKU, order_id, sku=sku),
+            Action(ActionName.EXPECT_STOCK, sku=sku),
+            Action(ActionName.DISMISS, order_id, item=f"sku-{sku}"),
+        ),
     )
 
 
@@ -227,13 +219,17 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> I
     """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
     amount, key = _money(view, total - view.process.settled.get(debt, 0)), f"{debt}-{total}"
     if amount.amount > 0:
+        is_certain = debt != "outside" or not (view.process.shop_changes or view.process.shop.conflicts)
+        actions = [Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)]
+        if debt == "overpayment":
+            actions.append(Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount))
         yield Item(
             kind=Kind.MONEY_OWED,
             key=key,
             tag=f"{format_money(amount)} owed",
             problem=f"{format_money(amount)} is owed {cause}",
             action=action,
-            command=_command(view, "attention settle", f"{key} --reason ..."),
+            actions=tuple(actions),
             amount=amount,
             debt=debt,
         )
@@ -262,19 +258,21 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
             amount = sum(others, first)
             cause = f"refund {number} failed ({codes[0]})"
             action = "Retry its dead letter, or pay the customer another way and record it as settled."
+            alternative = Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number)
             if replaced := min(amount.amount, view.payment.replaced_refunds(amount.currency)[number]):
                 paid = Money(amount=replaced, currency=amount.currency)
                 amount = Money(amount=amount.amount - replaced, currency=amount.currency)
                 cause += f", but {format_money(paid)} of it was refunded at the provider"
                 action = "Pay only the rest, then record" if amount.amount else "Do not pay it again: record"
                 action += " it as settled. If the two refunds are unrelated, withdraw this one and refund again."
+                alternative = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number)
             yield Item(
                 kind=Kind.MONEY_OWED,
                 key=f"refund-{number}",
                 tag=f"{format_money(amount)} owed",
                 problem=f"{format_money(amount)} is owed to the customer: {cause}",
                 action=action,
-                command=_command(view, "attention settle", f"refund-{number} --reason ..."),
+                actions=(Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount), alternative),
                 amount=amount,
                 debt=number,
             )
@@ -290,9 +288,19 @@ def _unpaid(view: OrderView) -> Iterator[Item]:
             tag="sent, not paid",
             problem=f"Goods worth {format_money(amount)} shipped, but the payment failed",
             action="Charge again, record a payment made elsewhere, or write it off.",
-            command=_command(view, "orders collect", "--how again, elsewhere or written-off"),
+            actions=_collect(view),
             amount=amount,
         )
+
+
+def _collect(view: OrderView) -> tuple[Action, ...]:
+    names = (ActionName.CHARGE_AGAIN, ActionName.RECORD_PAID_ELSEWHERE, ActionName.WRITE_OFF_PAYMENT)
+    return tuple(Action(name, view.order_id) for name in names)
+
+
+def _record_outcome(view: OrderView, parcel: int) -> tuple[Action, ...]:
+    names = (ActionName.RECORD_RETURNED, ActionName.RECORD_LOST, ActionName.RECORD_DELIVERED)
+    return tuple(Action(name, view.order_id, parcel=parcel) for name in names)
 
 
 def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
@@ -305,7 +313,7 @@ def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
                 tag="shipped after cancellation",
                 problem=f"Parcel {number} shipped after cancellation and is not paid",
                 action="Recall the parcel and record the outcome.",
-                command=_command(view, "orders parcel", f"{number} returned, lost or delivered"),
+                actions=(*_record_outcome(view, number), _dismiss(view, f"unbilled-{number}")),
             )
 
 
@@ -315,19 +323,22 @@ def _surplus(view: OrderView) -> Iterator[Item]:
         parcel = view.fulfillments[number]
         if parcel.undelivered == "lost":
             continue
-        action, command = "Take the goods back with a return.", _command(view, "returns create", "--all --unbilled")
+        action = "Take the goods back with a return."
+        actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
         if number in cancelled_surplus(view):
-            action = "Charge for the goods, or take them back (orderwright returns create --all --unbilled)."
-            command = _command(view, "orders collect", "--how again, elsewhere or written-off")
+            action = "Charge for the goods, or take them back with a return."
+            actions = [*_collect(view), *actions]
+        key = f"unbilled-{number}"
+        if parcel.sent != _first_sent(parcel):
+            key += f"-{by_line(parcel.sent).total()}"
         cause = "after cancellation" if common_units(units, view.order.cancelled) else "twice"
         yield Item(
             kind=Kind.SHIPPED_AFTER_CANCEL,
-            key=f"unbilled-{number}"
-            + (f"-{by_line(parcel.sent).total()}" if parcel.sent != _first_sent(parcel) else ""),
+            key=key,
             tag=f"shipped {cause}",
             problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
             action=f"{action} If you counted these SKUs while the parcel was packed, count them again.",
-            command=command,
+            actions=(*actions, _dismiss(view, key)),
         )
 
 
@@ -338,19 +349,18 @@ def _first_sent(parcel: Fulfillment) -> tuple[Units, ...]:
 def _checks(view: OrderView) -> Iterator[Item]:
     for number, parcel in view.fulfillments.items():
         if parcel.needs_repacking():
-            problem, action, command = goods_checks.explain_repacking(view, number)
+            problem, action, actions = goods_checks.explain_repacking(view, number)
             yield Item(
                 kind=Kind.PARCEL_CHECK,
                 key=f"check-{number}-packed",
                 tag=f"{'unpack' if parcel.stood_down else 'repack'} parcel {number}",
                 problem=problem,
                 action=action,
-                command=command,
-                dismissible=False,  # stock counts would keep relying on the outdated record
+                actions=actions,
             )
         for check in goods_checks.open_checks(view, number):
             if goods_checks.is_relevant(view, check):
-                problem, action, command = goods_checks.explain(view, check)
+                problem, action, actions = goods_checks.explain(view, check)
                 of_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
                 yield Item(
                     kind=Kind.PARCEL_CHECK if of_parcel else Kind.STOCK_CHECK,
@@ -358,7 +368,7 @@ def _checks(view: OrderView) -> Iterator[Item]:
                     tag=f"check parcel {number}" if of_parcel else "check the stock",
                     problem=problem,
                     action=action,
-                    command=command,
+                    actions=actions,
                 )
 
 
@@ -375,7 +385,7 @@ def _shortfall(view: OrderView) -> Iterator[Item]:
             tag=f"{format_money(amount)} short",
             problem=f"Goods shipped, but {format_money(amount)} was {cause}",
             action="Recover the goods or the money, or accept the loss; then dismiss this item.",
-            command=_command(view, "attention dismiss", f"{key} --reason ..."),
+            actions=(_dismiss(view, key),),
             amount=amount,
         )
 
@@ -389,29 +399,43 @@ def _disputes(view: OrderView) -> Iterator[Item]:
                 tag="disputed",
                 problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
                 action="Respond at the payment provider before its deadline, then dismiss this item.",
-                command=_command(view, "attention dismiss", f"dispute-{number} --reason ..."),
+                actions=(_dismiss(view, f"dispute-{number}"),),
                 amount=dispute.amount,
             )
 
 
 def _payment_checks(view: OrderView) -> Iterator[Item]:
     """Yield the open fraud alerts on shipped goods, and an unverified payment that a cancellation cannot refund."""
-    payment, checks = view.payment, []
+    payment = view.payment
     for number, (reference, alert) in enumerate(payment.fraud_alerts.items(), 1):
-        if not alert.outcome and view.handed_over():
-            problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"
+        if alert.outcome or not view.handed_over():
+            continue
+        key = f"fraud-{number}"
+        problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"
+        actions = [_dismiss(view, key)]
+        if alert.kind == "review":
+            action = "Decide the review at the payment provider."
+            problem += "; the capture waits for it" if fraud_alerts.delays_capture(view) else ""
+        else:
             action = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
-            if alert.kind == "review":
-                action = "Decide the review at the payment provider."
-                problem += "; the capture waits for it" if fraud_alerts.delays_capture(view) else ""
-            checks.append((f"fraud-{number}", f"fraud {alert.kind}", problem, action))
+            actions.append(Action(ActionName.REFUND_ALL, view.order_id, then_dismiss=True))
+        yield Item(
+            kind=Kind.PAYMENT_CHECK,
+            key=key,
+            tag=f"fraud {alert.kind}",
+            problem=problem,
+            action=action,
+            actions=tuple(actions),
+        )
     if is_unverified(view) and view.order.cancelled and not view.has_unshipped_goods() and not payment.references():
-        problem = "The order was cancelled, but its checkout payment could not be verified and was not refunded"
-        action = "Refund any payment at the payment provider, then dismiss this item."
-        checks.append(("unverified-payment", "payment not verified", problem, action))
-    for key, tag, problem, action in checks:
-        command = _command(view, "attention dismiss", f"{key} --reason ...")
-        yield Item(kind=Kind.PAYMENT_CHECK, key=key, tag=tag, problem=problem, action=action, command=command)
+        yield Item(
+            kind=Kind.PAYMENT_CHECK,
+            key="unverified-payment",
+            tag="payment not verified",
+            problem="The order was cancelled, but its checkout payment could not be verified and was not refunded",
+            action="Refund any payment at the payment provider, then dismiss this item.",
+            actions=(_dismiss(view, "unverified-payment"),),
+        )
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:
@@ -435,36 +459,42 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
         if not units or (credit and credit >= value):
             credit -= value
             continue
-        options = " ".join(f"--line {line}:{quantity}" for line, quantity in sorted(units.items()))
-        which = f" {shell_quote_id(view.order_id)} --parcel {number}" if len(view.fulfillments) > 1 else ""
-        action = f"Reship it (orderwright parcels reship{which}) or refund it."
-        command = _command(view, "payments refund", f"{options} --reason {parcel.undelivered}")
         if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
             action = f"Return {blocking[-1]} includes its goods. Cancel that return, then reship or refund the parcel."
-            command = _command(view, "returns cancel", str(blocking[-1]))
-        elif view.returns.link:
-            command = _command(view, "parcels refund", f"--parcel {number}")
+            actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
+        else:
+            action, actions = _compensate(view, number, eligibility.units_of(view, units))
         yield Item(
             kind=Kind.UNDELIVERED,
             key=f"parcel-{number}",
             tag=f"parcel {number} {parcel.undelivered}",
             problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
             action=action,
-            command=command,
+            actions=(*actions, _dismiss(view, f"parcel-{number}")),
             amount=_money(view, value),
         )
+
+
+def _compensate(view: OrderView, parcel: int, units: tuple[Units, ...]) -> Advice:
+    """Advise how to compensate the customer for the units of a lost or returned parcel."""
+    reason = view.fulfillments[parcel].undelivered or ""
+    refund = Action(ActionName.REFUND_UNITS, view.order_id, parcel=parcel, units=units, reason=reason)
+    if view.returns.link:
+        refund = Action(ActionName.REFUND_PARCEL, view.order_id, parcel=parcel)
+    return "Refund or reship it.", (refund, Action(ActionName.RESHIP_PARCEL, view.order_id, parcel=parcel, units=units))
 
 
 def _returns(view: OrderView) -> Iterator[Item]:
     for number, item in view.returns.by_number.items():
         if item.label.error and item.outstanding():
+            key = f"return-{number}-label-{item.label.calls}"
             yield Item(
                 kind=Kind.RETURN_LABEL,
-                key=f"return-{number}-label-{item.label.calls}",
+                key=key,
                 tag=f"return {number} has no label",
                 problem=f"The carrier rejected the label for return {number} ({item.label.error})",
                 action="Fix the cause and order it again, or send the customer another label and dismiss this item.",
-                command=_command(view, "returns buy-label", str(number)),
+                actions=(Action(ActionName.BUY_RETURN_LABEL, view.order_id, number=number), _dismiss(view, key)),
             )
         if item.status is ReturnStatus.REQUESTED:
             units = as_ordered(require_placed(view).bundles, item.opened.units)
@@ -474,31 +504,36 @@ def _returns(view: OrderView) -> Iterator[Item]:
                 tag=f"return {number} requested",
                 problem=f"Return {number} ({format_units(units)}) awaits a decision",
                 action="Approve or reject it.",
-                command=_command(view, "returns approve", str(number)),
+                actions=(
+                    Action(ActionName.APPROVE_RETURN, view.order_id, number=number),
+                    Action(ActionName.REJECT_RETURN, view.order_id, number=number),
+                ),
             )
         elif item.status is ReturnStatus.RECEIVED:
             arrived = f"{item.received().total()} of {item.reserved().total()} unit(s)"
+            names = [ActionName.CLOSE_RETURN]
+            if not item.is_unbilled():
+                names = [ActionName.REFUND_RETURN, ActionName.EXCHANGE_RETURN, *names]
             yield Item(
                 kind=Kind.RETURN,
                 key=f"return-{number}-received",
                 tag=f"return {number} not settled",
                 problem=f"Return {number} is not settled, and {arrived} have arrived",
                 action=f"{'Settle it' if item.is_unbilled() else 'Refund or exchange the units'} once you expect no more.",
-                command=_command(
-                    view, "returns settle", f"{number} --{'no-refund' if item.is_unbilled() else 'refund'}"
-                ),
+                actions=tuple(Action(name, view.order_id, number=number) for name in names),
             )
 
 
 def _cancelled_replacement(view: OrderView) -> Iterator[Item]:
     if owed := eligibility.cancelled_replacement_units(view):
+        names = (ActionName.REFUND_REPLACEMENT, ActionName.RESEND_REPLACEMENT, ActionName.CLOSE_REPLACEMENT)
         yield Item(
             kind=Kind.RETURN,
             key="replacement-cancelled",
             tag="replacement cancelled",
             problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
             action="Refund the original payment, send another replacement, or record that nothing is owed.",
-            command=_command(view, "returns resolve-cancelled", "--refund"),
+            actions=tuple(Action(name, view.order_id) for name in names),
         )
 
 
@@ -511,7 +546,11 @@ def _voided_labels(view: OrderView) -> Iterator[Item]:
                 tag=f"parcel {number} label voided",
                 problem=f"Parcel {number} is reported as shipped, but its label was voided at the provider",
                 action="Find out whether it left with another label, then record whether it arrived.",
-                command=_command(view, "orders show", "").strip(),
+                actions=(
+                    Action(ActionName.SHOW_ORDER, view.order_id),
+                    *_record_outcome(view, number),
+                    _dismiss(view, f"voided-label-{number}"),
+                ),
             )
 
 
@@ -520,40 +559,47 @@ def _shop_changes(view: OrderView) -> Iterator[Item]:
     for number, change in enumerate((event.change for event in view.process.shop_changes if event.needs_review), 1):
         key = f"shop-{number}"
         action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
-        command = _command(view, "attention dismiss", f"{key} --reason ...")
+        actions = [_dismiss(view, key)]
         if not can_still_ship(view):
             if not has_shipped(view):
                 return
             action = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
         elif change in {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.FULFILLED}:
             action = "Cancel it here too. To ship it anyway, release its hold and dismiss this item."
-            command = _command(view, "orders cancel", "--reason other")
+            actions = [Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
         yield Item(
             kind=Kind.SHOP_CHANGE,
             key=key,
             tag=f"{change.label} in the shop",
             problem=f"The order was {change.label} in the shop after its import",
             action=action,
-            command=command,
+            actions=tuple(actions),
         )
 
 
 def _shop_conflicts(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items() if view.process.shop.conflicts else ():
         action = "Compare the order with the shop, correct either side, then dismiss this item."
-        command = _command(view, "attention dismiss", f"{key} --reason ...")
+        actions = [_dismiss(view, key)]
         if conflict.hold and can_still_ship(view) and conflict.is_shipped:
             action = (
                 "If the goods have left, cancel them here, and deduct them with `orderwright stock adjust` if they came "
                 f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
             )
-            command = _command(view, "orders cancel", "--reason other")
+            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
+            actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
         elif conflict.hold and can_still_ship(view):
             action = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
-            command = _command(view, "orders release", f"--name {conflict.hold}")
+            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
+            actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
         problem = conflict.description[0].upper() + conflict.description[1:]
         yield Item(
-            kind=Kind.SHOP_CHANGE, key=key, tag="differs from the shop", problem=problem, action=action, command=command
+            kind=Kind.SHOP_CHANGE,
+            key=key,
+            tag="differs from the shop",
+            problem=problem,
+            action=action,
+            actions=tuple(actions),
         )
 
 
@@ -564,6 +610,7 @@ def _refused_edits(view: OrderView) -> Iterator[Item]:
         request, key = edit.request, f"edit-{edit.request.number}"
         surcharge, action = view.payment.surcharges.get(request.number), "Tell the customer, or edit the order again."
         due = format_money(surcharge.amount if surcharge else _money(view, request.due))
+        to_pay_back = None
         if surcharge and surcharge.status == "captured":
             fate = "counts toward the order" if edit.refusal.reason == "lost" else "is refunded automatically"
             action += f" Unless it was already refunded, the {due} paid for the edit {fate}."
@@ -571,6 +618,7 @@ def _refused_edits(view: OrderView) -> Iterator[Item]:
             action += f" Its authorization of {due} was not voided, so check it at the payment provider."
         elif request.paid_by:
             action += f" Pay back the {due} that you have collected for the edit."
+            to_pay_back = _money(view, request.due)
         elif request.token and not (surcharge or edit.refusal.code):
             action += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
         yield Item(
@@ -579,7 +627,7 @@ def _refused_edits(view: OrderView) -> Iterator[Item]:
             tag="edit not applied",
             problem=f"Edit {request.number} was not applied: {edit.refusal.explanation()}",
             action=f"{action} Then dismiss this item.",
-            command=_command(view, "attention dismiss", f"{key} --reason ..."),
+            actions=(Action(ActionName.DISMISS, view.order_id, item=key, amount=to_pay_back),),
         )
 
 
@@ -588,14 +636,17 @@ def _custom_steps(view: OrderView) -> Iterator[Item]:
         run = task.run
         if run.status in {"refused", "timed_out"} and not progress.withdrawal_cause(view, task):
             outcome = "timed out" if run.status == "timed_out" else "was refused"
-            arguments = task.step.name + (f" --parcel {task.parcel}" if task.parcel else "")
+            names = (ActionName.RETRY_STEP, ActionName.COMPLETE_STEP, ActionName.SKIP_STEP)
             yield Item(
                 kind=Kind.CUSTOM_STEP,
                 key=f"step-{task.step.name}-{task.parcel}-{run.number}-{run.status}",
                 tag=f"step {task.label} {outcome.removeprefix('was ')}",
                 problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
                 action="Fix the cause and run the step again. You can also complete or skip it, or cancel the order.",
-                command=_command(view, "steps retry", arguments),
+                actions=tuple(
+                    Action(name, view.order_id, step=task.step.name, parcel=task.parcel, number=run.number)
+                    for name in names
+                ),
             )
 
 
@@ -616,14 +667,14 @@ def _holds(view: OrderView) -> Iterator[Item]:
             problem += f": {cause}"
         if hold.until and view.has_unshipped_goods():
             problem += f"; unshipped units will be cancelled at {format_time(hold.until)}"
-        action, command, options = hold_advice(view, name)
+        action, actions = hold_advice(view, name)
         yield Item(
             kind=Kind.HOLD,
             key=f"hold-{hold.ordinal}",
             tag=f"hold {name}",
             problem=problem,
             action=action,
-            command=_command(view, command, options),
+            actions=(*actions, _dismiss(view, f"hold-{hold.ordinal}")),
         )
 
 
@@ -635,7 +686,7 @@ def _failed_emails(view: OrderView) -> Iterator[Item]:
             tag="email rejected",
             problem=f"An email to the customer was rejected ({code})",
             action="Contact the customer another way, then dismiss this item.",
-            command=_command(view, "attention dismiss", f"email-{number} --reason ..."),
+            actions=(_dismiss(view, f"email-{number}"),),
         )
 
 
@@ -643,5 +694,5 @@ def _money(view: OrderView, amount: int) -> Money:
     return Money(amount=amount, currency=require_placed(view).total.currency)
 
 
-def _command(view: OrderView, name: str, arguments: str) -> str:
-    return f"orderwright {name} {shell_quote_id(view.order_id)} {arguments}"
+def _dismiss(view: OrderView, key: str) -> Action:
+    return Action(ActionName.DISMISS, view.order_id, item=key)

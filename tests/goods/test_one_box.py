@@ -68,4 +68,4 @@ def test_a_claim_ends_the_tracking_unless_it_names_a_part_of_the_box(shop, lines
 def test_the_advice_to_reship_names_the_parcel(shop):
     shop.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
     for number, item in zip(BOX, order_items(shop.view("o1"))[-2:], strict=True):
-        assert f"(orderwright parcels reship o1 --parcel {number})" in item.action
+        assert ("reship_parcel", number) in [(action.name, action.parcel) for action in item.actions]

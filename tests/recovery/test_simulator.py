@@ -119,7 +119,7 @@ def test_a_cancelled_backorder_is_held_instead_of_shipping_unpaid(open_shop, res
     assert shop.holds() == ["RECOVERY"]
     assert "may have been cancelled" in cause(shop)
     assert f"authorization voided ({shop.ledger('voids')[0]['reference']})" in cause(shop)
-    assert hold_advice(shop.view("o1"), HoldReason.RECOVERY)[1] == "orders cancel"
+    assert hold_advice(shop.view("o1"), HoldReason.RECOVERY)[1][0].name == "cancel_order"
     assert shop.differences() == []
 
     shop.do(c.CancelOrder("o1"))
@@ -290,7 +290,7 @@ def test_a_parcel_that_now_contains_more_than_was_shipped_needs_a_report(open_sh
     shop.receive("pot", 1)
     shop.submit()
     shop.release()
-    assert hold_advice(shop.view("o1"), HoldReason.RECOVERY)[1] == "parcels shipped"
+    assert hold_advice(shop.view("o1"), HoldReason.RECOVERY)[1][0].name == "report_shipped"
     assert shop.effects() == ONE_ORDER
 
     shop.do(c.ShipParcel("o1", parcel=1, lines=[(1, 3)], tracking=shop.ledger("labels")[0]["tracking"]))

@@ -1,0 +1,182 @@
+"""The actions that a needs-attention item recommends, and the CLI command of each.
+
+An item's actions are alternatives, with the recommended one first. An action with a condition applies only if that
+condition is true, and then takes precedence over the actions without one. The `attention` read model stores actions,
+so they contain no personal data.
+"""
+
+import shlex
+from enum import StrEnum, auto
+
+from msgspec import Struct
+
+from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.money_formatting import major_units
+from orderwright.domain.values import Money, Units
+
+
+class ActionName(StrEnum):
+    """What an operator does. `_COMMANDS` shows the arguments of each action."""
+
+    SHOW_ORDER = auto()
+    DISMISS = auto()
+    SETTLE = auto()
+    RELEASE_HOLD = auto()
+    CANCEL_ORDER = auto()
+    CHANGE_ADDRESS = auto()
+    SWAP_SKU = auto()
+    CHANGE_PAYMENT_METHOD = auto()
+    CHARGE_AGAIN = auto()
+    RECORD_PAID_ELSEWHERE = auto()
+    WRITE_OFF_PAYMENT = auto()
+    REFUND_AMOUNT = auto()
+    REFUND_UNITS = auto()
+    REFUND_ALL = auto()
+    WITHDRAW_REFUND = auto()
+    REVIEW_FAILED_REFUNDS = auto()
+    REPORT_SHIPPED = auto()
+    UNPACK_PARCEL = auto()
+    SET_PARCEL_DETAILS = auto()
+    RECORD_DELIVERED = auto()
+    RECORD_LOST = auto()
+    RECORD_RETURNED = auto()
+    RESHIP_PARCEL = auto()
+    REFUND_PARCEL = auto()
+    RETURN_UNBILLED = auto()
+    APPROVE_RETURN = auto()
+    REJECT_RETURN = auto()
+    CANCEL_RETURN = auto()
+    BUY_RETURN_LABEL = auto()
+    REFUND_RETURN = auto()
+    EXCHANGE_RETURN = auto()
+    CLOSE_RETURN = auto()
+    REFUND_REPLACEMENT = auto()
+    RESEND_REPLACEMENT = auto()
+    CLOSE_REPLACEMENT = auto()
+    RETRY_STEP = auto()
+    COMPLETE_STEP = auto()
+    SKIP_STEP = auto()
+    COUNT_STOCK = auto()
+    WRITE_OFF_STOCK = auto()
+    EXPECT_STOCK = auto()
+
+
+class Condition(StrEnum):
+    """A fact that only a person can establish."""
+
+    PARCEL_LEFT = auto()
+    PARCEL_LACKED_UNITS = auto()
+    STOCK_IS_WRONG = auto()
+    SHIP_REGARDLESS = auto()
+    CANCELLED_AFTER_BACKUP = auto()
+
+    @property
+    def clause(self) -> str:
+        """The words that follow "if"."""
+        return _CLAUSES[self]
+
+
+class Action(Struct, frozen=True, omit_defaults=True):
+    """An action and its arguments. The order ID and the SKUs are encoded.
+
+    - `item`: the key of the item to dismiss or settle.
+    - `number`: the number of a return, of a refund, or of a custom step's run.
+    - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
+    - `amount`: what to refund. To dismiss or settle, it is what the operator must first pay back outside Orderwright.
+    - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
+    - `then_dismiss`: the item stays listed after this action, until the operator dismisses it.
+    """
+
+    name: ActionName
+    order_id: str = ""
+    item: str = ""
+    parcel: int = 0
+    number: int = 0
+    step: str = ""
+    hold: str = ""
+    reason: str = ""
+    amount: Money | None = None
+    units: tuple[Units, ...] = ()
+    warehouse: str = ""
+    sku: str = ""
+    quantity: int = 0
+    when: Condition | None = None
+    then_dismiss: bool = False
+
+    @property
+    def command(self) -> str:
+        """The CLI command. The operator replaces `...` and the words in capital letters."""
+        arguments = {
+            "order": shell_quote_id(self.order_id),
+            "order_filter": f"order={self.order_id}",
+            "item": shlex.quote(self.item),
+            "parcel": self.parcel,
+            "parcel_option": f"--parcel {self.parcel}" if self.parcel else "",
+            "number": self.number,
+            "step": self.step,
+            "hold": f"--reason {self.reason}" if self.reason else f"--name {self.hold}",
+            "reason": self.reason,
+            "problem": f"--problem {self.reason}" if self.reason else "",
+            "amount": major_units(self.amount.amount, self.amount.currency) if self.amount else "",
+            "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
+            "warehouse": self.warehouse or "WAREHOUSE",
+            "sku": shell_quote_id(self.sku),
+            "quantity": self.quantity,
+        }
+        words = [word.format_map(arguments) for word in _COMMANDS[self.name].split()]
+        return " ".join(["orderwright", *filter(None, words)])
+
+
+Advice = tuple[str, tuple[Action, ...]]
+"""The next step in words, and as actions."""
+
+_CLAUSES = {
+    Condition.PARCEL_LEFT: "the goods have left",
+    Condition.PARCEL_LACKED_UNITS: "the parcel lacked the units",
+    Condition.STOCK_IS_WRONG: "the recorded stock is wrong",
+    Condition.SHIP_REGARDLESS: "the goods must ship regardless",
+    Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
+}
+_COMMANDS = {
+    ActionName.SHOW_ORDER: "orders show {order}",
+    ActionName.DISMISS: "attention dismiss {order} {item} --reason ...",
+    ActionName.SETTLE: "attention settle {order} {item} --reason ...",
+    ActionName.RELEASE_HOLD: "orders release {order} {hold}",
+    ActionName.CANCEL_ORDER: "orders cancel {order} --reason other",
+    ActionName.CHANGE_ADDRESS: "orders change {order} --ship-to FILE",
+    ActionName.SWAP_SKU: "orders edit {order} --swap LINE:SKU",
+    ActionName.CHANGE_PAYMENT_METHOD: "orders change {order} --payment-token-file FILE",
+    ActionName.CHARGE_AGAIN: "orders collect {order} --how again",
+    ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere",
+    ActionName.WRITE_OFF_PAYMENT: "orders collect {order} --how written-off",
+    ActionName.REFUND_AMOUNT: "payments refund {order} --amount {amount}",
+    ActionName.REFUND_UNITS: "payments refund {order} {lines} --reason {reason}",
+    ActionName.REFUND_ALL: "payments refund {order} --all",
+    ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",
+    ActionName.REVIEW_FAILED_REFUNDS: "dlq list {order_filter} step=refund",
+    ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY",
+    ActionName.UNPACK_PARCEL: "parcels unpack {order} {parcel_option}",
+    ActionName.SET_PARCEL_DETAILS: "parcels set-details {order} {parcel_option} --weight-g GRAMS",
+    ActionName.RECORD_DELIVERED: "orders parcel {order} {parcel} delivered",
+    ActionName.RECORD_LOST: "orders parcel {order} {parcel} lost",
+    ActionName.RECORD_RETURNED: "orders parcel {order} {parcel} returned",
+    ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines}",
+    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines}",
+    ActionName.RETURN_UNBILLED: "returns create {order} --all --unbilled",
+    ActionName.APPROVE_RETURN: "returns approve {order} {number}",
+    ActionName.REJECT_RETURN: "returns reject {order} {number}",
+    ActionName.CANCEL_RETURN: "returns cancel {order} {number}",
+    ActionName.BUY_RETURN_LABEL: "returns buy-label {order} {number}",
+    ActionName.REFUND_RETURN: "returns settle {order} {number} --refund",
+    ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange",
+    ActionName.CLOSE_RETURN: "returns settle {order} {number} --no-refund",
+    ActionName.REFUND_REPLACEMENT: "returns resolve-cancelled {order} --refund",
+    ActionName.RESEND_REPLACEMENT: "returns resolve-cancelled {order} --exchange",
+    ActionName.CLOSE_REPLACEMENT: "returns resolve-cancelled {order} --no-refund",
+    ActionName.RETRY_STEP: "steps retry {order} {step} {parcel_option}",
+    ActionName.COMPLETE_STEP: "steps complete {order} {step} {parcel_option}",
+    ActionName.SKIP_STEP: "steps skip {order} {step} {parcel_option} --reason ...",
+    ActionName.COUNT_STOCK: "stock count {warehouse} {sku} QUANTITY",
+    ActionName.WRITE_OFF_STOCK: "stock adjust {warehouse} {sku} -{quantity} --reason ...",
+    ActionName.EXPECT_STOCK: "stock expect {warehouse} {sku} QUANTITY --delivery ID",
+}
