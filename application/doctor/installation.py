@@ -7,7 +7,13 @@ from typing import Protocol
 
 from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize, summarize_migrations
 from orderwright.application.doctor.findings import Finding, State
-from orderwright.application.ports.health_queries import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
+from orderwright.application.ports.health_queries import (
+    BrokerStatus,
+    PoolerStatus,
+    ServerDiagnosis,
+    ServiceHealth,
+    SimulatedServices,
+)
 from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
@@ -27,6 +33,7 @@ class ServiceProbe(Protocol):
     def gateway_services(self) -> Sequence[str]: ...
     def gateway_error(self) -> str | None: ...
     def check_services(self) -> Iterable[ServiceHealth]: ...
+    def simulated_services(self) -> SimulatedServices: ...
 
 
 def python() -> Finding:
@@ -37,6 +44,10 @@ def python() -> Finding:
 
 def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
     """Check that the external services are reachable and accept the configured credentials."""
+    simulation = simulated_services(health.simulated_services())
+    yield simulation
+    if simulation.state == "fail":
+        return  # no process connects to a live provider with these settings
     if health.gateway_services:
         yield _gateway(health, gateway_url)
     for service in health.check_services():
@@ -49,6 +60,24 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         if service.warning:
             problem, _, advice = service.warning.partition(": ")
             yield Finding(check=f"{service.name} permissions", state="warn", why=problem, fix=advice)
+
+
+def simulated_services(services: SimulatedServices) -> Finding:
+    """Name the simulated services, and fail if they could act on a live provider or a real shop."""
+    check = "simulated services"
+    why = ", ".join(services.simulated) or "none"
+    if services.forbidden:
+        forbidden = ", ".join(services.forbidden)
+        live = " and ".join(services.live_connections)
+        return Finding(
+            check=check,
+            state="fail",
+            why=f"{why}; invented payments or parcels must not be combined with {live}",
+            fix=f"use a real service for {forbidden}, or accept the risk and add {forbidden} to `allow_simulated`",
+        )
+    if services.unknown:
+        why += f"; not configured or not answering: {', '.join(services.unknown)}"
+    return Finding(check=check, state="ok", why=why)
 
 
 def _strip_credentials(choice: str) -> str:

@@ -96,6 +96,18 @@ class ServiceHealth(NamedTuple):
     warning: str = ""
 
 
+class SimulatedServices(NamedTuple):
+    """The services, such as `carrier`, that are simulated, and those that are unconfigured or did not answer.
+
+    `forbidden` lists the simulated services that the operator has not allowed together with `live_connections`.
+    """
+
+    simulated: tuple[str, ...]
+    unknown: tuple[str, ...]
+    forbidden: tuple[str, ...]
+    live_connections: tuple[str, ...]
+
+
 class BrokerStatus(Protocol):
     """Queue depths and connection security of the message broker."""
 

@@ -42,6 +42,8 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 PREFIX = "ORDERWRIGHT_"
 FILE = "orderwright.toml"
+DEV_LOCK_FILE = "dev.lock"
+"""The file in `data_dir` that `orderwright dev` locks while it runs, and leaves behind."""
 _UNPREFIXED_VARIABLES = {"DATABASE_URL": "database_url", "DATABASE_URL_FILE": "database_url_file"}
 ALIASES = {
     "letters": "optional_emails",
@@ -229,6 +231,11 @@ class Settings(BaseModel):
     )
     gateway_url: str | None = Field(
         None, description="default base URL of external services; see `orderwright simulator`"
+    )
+    allow_simulated: tuple[Literal["payment", "carrier", "warehouse"], ...] = Field(
+        (),
+        description="services that may be simulated together with a live Stripe key, a production EasyPost key or a "
+        "shop outside loopback: payment, carrier, warehouse",
     )
     payment_service: Annotated[str, Field(pattern=rf"^(stripe|{URL}|{FACTORY})?$")] = Field(
         "", description="payment provider: stripe, https://... or package.module:factory; defaults to gateway_url"
@@ -547,6 +554,7 @@ class Settings(BaseModel):
 TYPO_SIMILARITY = 0.85
 _NESTED_SECRET = rf"(warehouse_\w+_service_token|shop_\w+_({'|'.join(SHOP_SECRETS)}))(_file)?"
 _LISTS = (
+    "allow_simulated",
     "easypost_standard_rates",
     "easypost_express_rates",
     "projections",

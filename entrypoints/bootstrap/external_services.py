@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from orderwright.application.concurrency.once import once
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.incoming_webhooks import WebhookSource
 from orderwright.application.ports.payment_bindings import PaymentBindings
@@ -18,7 +19,7 @@ from orderwright.infrastructure.gateways.provider import AdapterContext, Payment
 
 if TYPE_CHECKING:
     from orderwright.application.engine.wakeups import SendWakeUps
-    from orderwright.application.ports.health_queries import ServiceHealth
+    from orderwright.application.ports.health_queries import ServiceHealth, SimulatedServices
     from orderwright.application.ports.shipping_labels import CarrierShipments
     from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
@@ -51,7 +52,25 @@ class Gateway:
         """Build a router for all configured services. Raises `Misconfigured`."""
         from orderwright.infrastructure.gateways.adapter_selection import build_router
 
+        self.refuse_harmful_simulation()
         return build_router(self._settings, self._exit_stack, bindings, shipments)
+
+    @once
+    def simulated_services(self) -> "SimulatedServices":
+        """Return which services are simulated."""
+        from orderwright.infrastructure.gateways.simulated_services import find_simulated_services
+
+        return find_simulated_services(self._settings)
+
+    def refuse_harmful_simulation(self) -> None:
+        """Raise `Misconfigured` if simulated payment or shipping could act on a live provider or a real shop."""
+        if not any(providers.live_connections(self._settings)):
+            return
+        from orderwright.application.doctor.installation import simulated_services
+
+        finding = simulated_services(self.simulated_services())
+        if finding.state == "fail":
+            raise Misconfigured(f"these services are simulated: {finding.why}; {finding.fix}")
 
     def custom_steps(self) -> "CustomStepCaller":
         """Import the shop's custom steps and build their adapter. Raises `Misconfigured`."""

@@ -11,6 +11,7 @@ import structlog
 
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.doctor.installation import simulated_services
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
@@ -39,6 +40,7 @@ WEBHOOK_KIND = "shop order"
 
 def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Sleep = time.sleep) -> ShopConnector:
     """Build a shop's connector. With `dry_run`, only its `preview` may be used."""
+    runtime.gateway.refuse_harmful_simulation()
     shop, store, api = _settings(runtime, name), runtime.storage.store(), _api(runtime, name, sleep)
     breakers, limits = runtime.breakers.breakers("shop-sync"), breaker_limits(runtime.settings)
     # A connector makes few calls, one at a time, so its breaker needs a longer window than a worker's.
@@ -88,7 +90,10 @@ def leases(runtime: Runtime) -> LeaseManager:
 
 def check(runtime: Runtime, name: str) -> Iterator[Finding]:
     publishes_stock = _settings(runtime, name).publish_stock
-    return check_shop(_api(runtime, name, time.sleep), _saleable(runtime), publishes_stock=publishes_stock)
+    simulation = simulated_services(runtime.gateway.simulated_services())
+    if simulation.state != "fail":
+        yield from check_shop(_api(runtime, name, time.sleep), _saleable(runtime), publishes_stock=publishes_stock)
+    yield simulation
 
 
 def webhook_sources(runtime: Runtime) -> Iterator[tuple[str, WebhookSource]]:

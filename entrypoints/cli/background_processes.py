@@ -70,6 +70,7 @@ def serve(
         if with_parent:
             stop_with_parent()
         with cli.runtime() as runtime:
+            runtime.gateway.refuse_harmful_simulation()
             heartbeat = runtime.heartbeat(name, child)
             monitored = heartbeat if child else runtime.monitoring.serve_metrics(canonical_name(name), heartbeat)
             process = create_process(runtime, monitored)

@@ -48,7 +48,7 @@ SAMPLE_ORDER = {
 
 
 @command(app, "dev")
-def dev(
+def dev(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=64)] = 2,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
@@ -67,12 +67,20 @@ def dev(
     headless: Annotated[
         bool, typer.Option("--headless", help="print only logs, without the periodic status summary")
     ] = False,
+    sync_shops: Annotated[
+        bool,
+        typer.Option(
+            "--sync-shops",
+            help="synchronize the connected shops even if the carrier or a warehouse is simulated; the shops then "
+            "complete their orders and email invented tracking numbers",
+        ),
+    ] = False,
 ) -> int:
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
 
     Starts the workers, relay, projector, intake, dead-letter consumer and webhook sender, and restarts any that exit.
-    Also starts the service simulator unless gateway_url is set, `orderwright shop-sync` if a shop is configured, and
-    `orderwright alerts` if alert_mail is set.
+    Also starts the service simulator unless gateway_url is set, `orderwright shop-sync` if a shop is configured and
+    shipping is not simulated, and `orderwright alerts` if alert_mail is set.
     Unlike in production, outgoing webhooks can be sent to localhost by default.
     With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL, and the
     customer's page on its own port.
@@ -84,6 +92,8 @@ def dev(
     check_business_rules(cli.settings)
     _check_port(port)
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
+        runtime.gateway.refuse_harmful_simulation()
+        shops = bool(cli.settings.shops) and (sync_shops or _confirm_real_shipping(cli, runtime))
         supervisor = Supervisor(
             _environment(cli),
             recover_database=runtime.maintenance.restart_embedded_database,
@@ -97,9 +107,7 @@ def dev(
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
             links = _start_customer_page(cli.settings, supervisor) if has_web_extra() else None
-            for child in children(
-                workers, alerts=bool(cli.settings.alert_mail), webhooks=True, shops=bool(cli.settings.shops)
-            ):
+            for child in children(workers, alerts=bool(cli.settings.alert_mail), webhooks=True, shops=shops):
                 if not stopper.is_set():
                     supervisor.start(child)
             if has_web_extra() and not stopper.is_set():
@@ -110,6 +118,18 @@ def dev(
         finally:
             stopped_cleanly = supervisor.close()
     return 0 if stopped_cleanly else FAILED
+
+
+def _confirm_real_shipping(cli: Cli, runtime: "Runtime") -> bool:
+    """Return whether the carrier and all warehouses are known to be real, and warn if they are not."""
+    services = runtime.gateway.simulated_services()
+    doubtful = [name for name in ("carrier", "warehouse") if name in services.simulated + services.unknown]
+    if doubtful:
+        cli.echo(
+            f"warning: shops are not synchronized, because the {' and the '.join(doubtful)} service is simulated or "
+            "does not answer. Pass --sync-shops if a shop may complete orders and email invented tracking numbers."
+        )
+    return not doubtful
 
 
 def _check_port(port: int | None) -> None:

@@ -81,6 +81,7 @@ def sync(
 
     start = parse_time_option(cli, since, "--since") if since else None
     with cli.runtime() as runtime:
+        runtime.gateway.refuse_harmful_simulation()
         store = shops.progress(runtime)
         is_new_start = start is not None and not ((cursor := store.cursor(shop)) and cursor.start <= start)
         if dry_run or (is_new_start and not yes and sys.stdin.isatty()):

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import stop_left_behind
 
@@ -54,7 +54,7 @@ def fresh_demo_directory(directory: Path) -> Iterator[Path]:
 def lock_dev_directory(directory: Path) -> Iterator[None]:
     """Lock the directory for `dev`. Raises `Misconfigured` if another `dev` or a demo is using it."""
     directory.mkdir(parents=True, exist_ok=True)
-    with (directory / "dev.lock").open("ab") as dev_lock:
+    with (directory / DEV_LOCK_FILE).open("ab") as dev_lock:
         if not _try_lock(dev_lock.fileno()):
             raise Misconfigured(
                 f"orderwright dev is already running in {directory}: stop it, or choose another --data-dir"
@@ -102,7 +102,7 @@ def with_dev_customer_page(settings: Settings) -> Settings:
 def is_dev_running(directory: Path) -> bool:
     """Return whether `dev` is running in this directory."""
     try:
-        with (directory / "dev.lock").open("rb") as dev_lock:
+        with (directory / DEV_LOCK_FILE).open("rb") as dev_lock:
             return not _try_lock(dev_lock.fileno())
     except OSError:
         return False

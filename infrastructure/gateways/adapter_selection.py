@@ -59,7 +59,8 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
             "this command needs an external warehouse service, but `warehouse_service` is not set; set it to the "
             "service's URL"
         )
-    services = Services(settings, exit_stack)
+    # A simulated service that is called alone cannot act on another one.
+    services = Services(settings.model_copy(update={"allow_simulated": (name,)}), exit_stack)
     ports: dict[str, Callable[[], Any]] = {
         "payment": services.payments,
         "carrier": services.carrier,
@@ -176,12 +177,10 @@ class Services:
     def _connection_pool(self, name: str, url: str | None) -> ConnectionPool:
         if not url:
             raise Misconfigured(f"neither `gateway_url` nor `{name}` is set: set one of them to the service's URL")
-        pool = ConnectionPool(
-            url,
-            threads=MAX_CONNECTIONS,
-            deadline_s=self._settings.call_deadline_s,
-            headers=auth_headers(self._settings),
-        )
+        headers = auth_headers(self._settings) or {}
+        if providers.forbids_simulator(name.removesuffix("_service"), self._settings):
+            headers["orderwright-live"] = "true"  # a simulator that started after this process refuses such requests
+        pool = ConnectionPool(url, threads=MAX_CONNECTIONS, deadline_s=self._settings.call_deadline_s, headers=headers)
         self._exit_stack.callback(pool.close)
         self.cooperative_services.add(name.removesuffix("_service"))
         self.max_concurrency[name.removesuffix("_service")] = HTTP_MAX_CONCURRENCY

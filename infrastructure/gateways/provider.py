@@ -94,6 +94,8 @@ class Provider(Struct, frozen=True, kw_only=True):
 
     - `is_url_scheme`: whether the setting holds a URL that starts with `name`.
     - `build`: builds the adapter, or raises `Misconfigured`.
+    - `is_live`: whether the settings hold a key that spends real money. It makes no request.
+    - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
     - `mode`: returns "test", "live" or "" if the provider has no modes. It raises if the provider is unusable.
     - `check`: runs after `mode` in a health check, and returns or raises any further problem.
     - `warning`: runs after `check`, and returns missing permissions that leave the provider usable, as `problem: fix`.
@@ -107,6 +109,8 @@ class Provider(Struct, frozen=True, kw_only=True):
     service: Literal["payment", "carrier", "mail", "risk", "warehouse"]
     is_url_scheme: bool = False
     build: Callable[[AdapterContext], Any]
+    is_live: Callable[[Settings], bool] = lambda _settings: False
+    is_simulated: Callable[[Settings], bool] = lambda _settings: False
     mode: Callable[[AdapterContext], str] = lambda _context: ""
     check: Callable[[AdapterContext], str | None] = lambda _context: None
     warning: Callable[[AdapterContext], str] = lambda _context: ""

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from orderwright.application.loopback import is_loopback_url
 from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
@@ -20,6 +21,22 @@ PROVIDERS: tuple[Provider, ...] = (
 def selected(service: str, settings: Settings) -> Provider | None:
     """Return the provider that the settings select for a service, or None if they select no built-in provider."""
     return next((each for each in PROVIDERS if each.service == service and each.is_selected(settings)), None)
+
+
+def live_connections(settings: Settings) -> Iterator[str]:
+    """Describe each configured provider or shop through which Orderwright reaches real money or real customers."""
+    for provider in PROVIDERS:
+        if provider.is_selected(settings) and provider.is_live(settings):
+            yield f"a live {provider.name} key"
+    for name, shop in settings.shops.items():
+        if not is_loopback_url(shop.url):
+            yield f"the shop {name}"
+
+
+def forbids_simulator(service: str, settings: Settings) -> bool:
+    """Return whether simulating this service could act on the real world, and the operator has not allowed it."""
+    moves_money_or_goods = service in {"payment", "carrier", "warehouse"}
+    return moves_money_or_goods and service not in settings.allow_simulated and any(live_connections(settings))
 
 
 def payment_features(settings: Settings) -> PaymentFeatures:

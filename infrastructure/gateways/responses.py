@@ -370,6 +370,7 @@ class Health(_Response):
     """Health check response. `orderwright services check` requires `test` mode, in which no money or goods move."""
 
     mode: Literal["test", "live"] | None = None
+    simulated: bool = False
 
 
 _Result = Field(discriminator="result")

@@ -37,6 +37,7 @@ M = TypeVar("M", bound=BaseModel)
 
 _KEY = re.compile(r"[\x21-\x7e]{1,1000}")
 _SERVICES = frozenset({"payments", "carrier", "warehouse", "mail", "risk"})
+_LIVE_CALLER = "this service is simulated, but the worker has a live key or a real shop; see `orderwright doctor`"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,6 +93,8 @@ class Router:
         self._ledger = ledger
 
     def route(self, request: Request) -> Call | Reply:
+        if b"orderwright-live" in request.headers:
+            return error_reply(403, "simulated", _LIVE_CALLER)
         route = _ROUTES.get(request.path)
         if route is not None:
             return _parse_mutation(route, request) if request.method == "POST" else _wrong_method("POST")
@@ -198,7 +201,7 @@ def _wrong_method(allowed: str) -> Reply:
 
 
 def _health(_request: Request) -> Reply:
-    return _json({"status": "ok", "mode": "test"})
+    return _json({"status": "ok", "mode": "test", "simulated": True})
 
 
 def _json(value: object) -> Reply:

@@ -87,7 +87,7 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone, t
 def test_children_end_when_their_supervisor_is_killed(standalone: Program) -> None:
     shop = f'platform = "woocommerce"\nurl = "http://127.0.0.1:{reserve_port()}"\nkey = "k"\nsecret = "s"\n'
     (standalone.folder / "orderwright.toml").write_text(f"[shops.main]\n{shop}")
-    with standalone.running("dev", "--workers", "1", "--headless", "--data-dir", "data") as dev:
+    with standalone.running("dev", "--workers", "1", "--headless", "--sync-shops", "--data-dir", "data") as dev:
         await_that(lambda: len(roles(dev.process.pid)) == 9, within_s=60)
         dev.await_output("the shop waits for its start date")
         role_pids = {pid for pid, line in children(dev.process.pid).items() if " -m orderwright " in line}

@@ -104,3 +104,27 @@ def test_a_shop_is_connected_survives_a_crash_and_keeps_no_erased_data(program, 
     rows("INSERT INTO subscriptions (name, position) VALUES ('shop:main', 0) RETURNING name")  # as after a crash
     assert "no shop named main" in program.call("shops", "disconnect", "main").err
     assert rows("SELECT FROM subscriptions") == []
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_dev_reports_simulated_parcels_to_a_shop_only_with_the_flag(program, fake, database):
+    def is_shipped():
+        with psycopg.connect(database) as connection:
+            return connection.execute("SELECT FROM events WHERE type = 'HandedOver'").fetchall()
+
+    settings = program.folder / "orderwright.toml"
+    settings.write_text("[shops.main]" + settings.read_text().partition("[shops.main]")[2])
+    order = fake.checkout({"CUP": 2})
+    run(program, "stock receive MAIN CUP 10 --delivery D1")
+    run(program, f"shops sync main --since {datetime.now(UTC) - timedelta(days=1):%Y-%m-%d}")
+    requests = []
+    fake.fault = lambda request: requests.append(request) or ""
+    with program.running("dev", "--workers", "1", "--headless") as dev:
+        dev.await_output("shops are not synchronized")
+        await_that(is_shipped, within_s=90)
+        assert dev.stop(signal.SIGINT).code == 0
+    assert not requests
+    assert "payment, carrier, mail, risk" in run(program, "shops check main").out
+    with program.running("dev", "--workers", "1", "--headless", "--sync-shops") as dev:
+        await_that(lambda: fake.state(order) == "completed", within_s=90)
+        assert dev.stop(signal.SIGINT).code == 0

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.application.ports.incoming_webhooks import WebhookSource
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
@@ -58,6 +59,12 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
     )
 
 
+def _is_live(settings: Settings) -> bool:
+    """Count every key as a production key, unless it has the prefix of a test key. Older keys have no prefix."""
+    key = settings.easypost_api_key
+    return key is not None and not key.get_secret_value().startswith("EZTK")
+
+
 def _check_sender_addresses(context: AdapterContext) -> str | None:
     settings = context.settings
     missing = [
@@ -88,6 +95,7 @@ EASYPOST = Provider(
     name="easypost",
     service="carrier",
     build=_build,
+    is_live=_is_live,
     mode=lambda context: _build(context).client.check(),
     check=_check_sender_addresses,
     keeps_label_keys=True,

@@ -6,7 +6,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orderwright.application.files.secret_files import reload_secret
+from orderwright.application.loopback import is_loopback_url
 from orderwright.application.ports.incoming_webhooks import WebhookSource
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.values import Money
@@ -41,6 +43,11 @@ def _build(context: AdapterContext) -> "StripeGateway":
     )
     context.exit_stack.callback(gateway.close)
     return gateway
+
+
+def _is_live(settings: Settings) -> bool:
+    key = settings.stripe_secret_key
+    return key is not None and key.get_secret_value().startswith(("sk_live_", "rk_live_"))
 
 
 def _amount_steps() -> tuple[tuple[str, int], ...]:
@@ -89,6 +96,8 @@ STRIPE: Provider = Provider(
     name="stripe",
     service="payment",
     build=_build,
+    is_live=_is_live,
+    is_simulated=lambda settings: is_loopback_url(settings.stripe_url) and not _is_live(settings),
     mode=lambda context: _build(context).check(),
     check=lambda context: _build(context).check_permissions(),
     warning=lambda context: _build(context).permission_warning(),
