@@ -59,6 +59,19 @@ class ActionName(StrEnum):
     COUNT_STOCK = auto()
     WRITE_OFF_STOCK = auto()
     EXPECT_STOCK = auto()
+    SHOW_DELIVERY = auto()
+    RECEIVE_DELIVERY = auto()
+    MOVE_DELIVERY = auto()
+    CANCEL_DELIVERY = auto()
+    CANCEL_LOST_TRANSFER = auto()
+    CANCEL_RETURNED_TRANSFER = auto()
+    SHOW_DEAD_LETTER = auto()
+    RESTORE_DEAD_LETTER = auto()
+    SHOW_BREAKER = auto()
+    END_BREAKER_OVERRIDE = auto()
+    CHECK_SHOP = auto()
+    SYNC_SHOP = auto()
+    RUN_DOCTOR = auto()
 
 
 class Condition(StrEnum):
@@ -80,7 +93,8 @@ class Action(Struct, frozen=True, omit_defaults=True):
     """An action and its arguments. The order ID and the SKUs are encoded.
 
     - `item`: the key of the item to dismiss or settle.
-    - `number`: the number of a return, of a refund, or of a custom step's run.
+    - `number`: the number of a return, a refund, a dead letter or a custom step's run.
+    - `service`: the name of a circuit breaker or of a connected shop.
     - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
     - `amount`: what to refund. To dismiss or settle, it is what the operator must first pay back outside Orderwright.
     - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
@@ -100,6 +114,8 @@ class Action(Struct, frozen=True, omit_defaults=True):
     warehouse: str = ""
     sku: str = ""
     quantity: int = 0
+    delivery: str = ""
+    service: str = ""
     when: Condition | None = None
     then_dismiss: bool = False
 
@@ -122,6 +138,8 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "warehouse": self.warehouse or "WAREHOUSE",
             "sku": shell_quote_id(self.sku),
             "quantity": self.quantity,
+            "delivery": shlex.quote(self.delivery),
+            "service": self.service,
         }
         words = [word.format_map(arguments) for word in _COMMANDS[self.name].split()]
         return " ".join(["orderwright", *filter(None, words)])
@@ -179,4 +197,17 @@ _COMMANDS = {
     ActionName.COUNT_STOCK: "stock count {warehouse} {sku} QUANTITY",
     ActionName.WRITE_OFF_STOCK: "stock adjust {warehouse} {sku} -{quantity} --reason ...",
     ActionName.EXPECT_STOCK: "stock expect {warehouse} {sku} QUANTITY --delivery ID",
+    ActionName.SHOW_DELIVERY: "stock incoming --delivery {delivery}",
+    ActionName.RECEIVE_DELIVERY: "stock receive {warehouse} SKU QUANTITY --delivery {delivery}",
+    ActionName.MOVE_DELIVERY: "stock expect --delivery {delivery} --date DATE",
+    ActionName.CANCEL_DELIVERY: "stock cancel-incoming --delivery {delivery}",
+    ActionName.CANCEL_LOST_TRANSFER: "stock cancel-incoming --delivery {delivery} --lost",
+    ActionName.CANCEL_RETURNED_TRANSFER: "stock cancel-incoming --delivery {delivery} --returned",
+    ActionName.SHOW_DEAD_LETTER: "dlq show {number}",
+    ActionName.RESTORE_DEAD_LETTER: "dlq restore {number} --reason ...",
+    ActionName.SHOW_BREAKER: "breakers history {service}",
+    ActionName.END_BREAKER_OVERRIDE: "breakers auto {service} --reason ...",
+    ActionName.CHECK_SHOP: "shops check {service}",
+    ActionName.SYNC_SHOP: "shops sync {service}",
+    ActionName.RUN_DOCTOR: "doctor",
 }
