@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.stock import StockCounted, StockEvent, StockShipped, movements
+from orderwright.domain.stock import StockAdjusted, StockCounted, StockEvent, StockShipped, StockTransferred, movements
 
 LARGE_LOSS = 20
 LARGE_GAIN = 100
@@ -21,11 +21,15 @@ LARGE_FIRST_STOCK = 10_000
 
 
 class Comparison(Struct, frozen=True, kw_only=True):
-    """`recorded` was on hand at the time of the count. `since` holds the later movements by kind."""
+    """`recorded` was on hand at the time of the count. `since` holds the later movements by kind.
+
+    `arrived` units of transfers were booked after the count.
+    """
 
     recorded: int
     difference: int
     since: Counter[str]
+    arrived: int = 0
 
     def on_hand(self) -> int:
         """Return the quantity on hand once the difference is booked."""
@@ -41,6 +45,8 @@ class Comparison(Struct, frozen=True, kw_only=True):
             return f"the change from {self.recorded} to {counted} is unusually large"
         if self.difference * self.since["adjusted"] > 0:
             return f"an adjustment of {self.since['adjusted']:+} after the count may already cover this difference"
+        if self.difference > 0 and self.arrived:
+            return f"the count may include {self.arrived} unit(s) of a transfer that were booked after it"
         return ""
 
 
@@ -54,11 +60,13 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     Raises `CommandRefused` if there is a later count, or if more units have left since than were counted.
     """
     since = Counter[str]()
-    for event, recorded_at in recent:
+    arrived = 0
+    for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
             raise CommandRefused(f"a later count, of {format_time(event.counted_at)}, is already recorded", field="at")
         if (recorded_at if isinstance(event, StockShipped) else getattr(event, "at", at)) > at:
             since.update(movements(event))
+            arrived += max(0, movements(event).get("transferred", 0))
             if isinstance(event, StockCounted):  # an earlier count was entered late, so its difference precedes `at`
                 since["adjusted"] -= event.difference
     if counted + since.total() < 0:
@@ -67,4 +75,24 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
             field="quantity",
         )
     recorded = on_hand - since.total()
-    return Comparison(recorded=recorded, difference=counted - recorded, since=since)
+    return Comparison(recorded=recorded, difference=counted - recorded, since=since, arrived=arrived)
+
+
+def _without_transfer_corrections(recent: Iterable[tuple[StockEvent, datetime]]) -> list[tuple[StockEvent, datetime]]:
+    """Omit the pairs of events with which an origin books lost, found or redirected units. No shelf changes then."""
+    kept: list[tuple[StockEvent, datetime]] = []
+    for event, recorded_at in recent:
+        if kept and _is_correction(kept[-1][0], event):
+            kept.pop()
+        else:
+            kept.append((event, recorded_at))
+    return kept
+
+
+def _is_correction(first: StockEvent, second: StockEvent) -> bool:
+    match first, second:
+        case (StockTransferred(), StockTransferred() | StockAdjusted()) | (StockAdjusted(), StockTransferred()):
+            added, removed = sum(movements(first).values()), -sum(movements(second).values())
+            return first.at == second.at and added == removed > 0
+        case _:
+            return False

@@ -36,7 +36,8 @@ class CountStock(StockQuantityCommand):
         at: When they were counted, with a time zone and at most 31 days ago. The default is now.
         packed_included: Whether the count includes the units in packed parcels. Required if a parcel with this SKU was
             recorded as packed. If false, the units of those parcels are added to the count.
-        confirm: Apply the count even if the change is unusually large, or if a later adjustment may already cover it.
+        confirm: Apply the count even if the change is unusually large, or if a later adjustment or transfer may
+            already cover it.
     """
 
     operation = "count"

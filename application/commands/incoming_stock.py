@@ -14,6 +14,7 @@ from orderwright.application.commands.stock_command import (
     StockQuantityCommand,
     check_warehouse,
 )
+from orderwright.application.commands.transfer_history import TransferHistory
 from orderwright.application.commands.validation import not_negative, positive
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.stock_cache import StockCache
@@ -81,7 +82,7 @@ class ExpectStock(StockQuantityCommand):
 class TransferStock(StockQuantityCommand):
     """Send units that no order needs to another warehouse.
 
-    The units are in transit until `ReceiveStock` records them at the destination, with the same delivery ID.
+    The units are in transit until `ReceiveStock` records them with the same delivery ID, at any warehouse.
 
     Args:
         warehouse: The warehouse that sends the units.
@@ -153,7 +154,7 @@ class CancelIncomingStock(StockCommand):
         sku: The product's SKU.
         delivery: The delivery's ID.
         lost: Required for a transfer. If true, the units are written off at the warehouse that sent them. If false,
-            they are back in its stock.
+            they are back in its stock, which is refused if a count there may have added them already.
     """
 
     operation = "cancel-incoming"
@@ -175,9 +176,14 @@ class CancelIncomingStock(StockCommand):
         for command in commands:
             if (command.stream(), command.delivery) not in known:
                 raise NotFound(f"{command.warehouse} never expected {command.sku} in delivery {command.delivery}")
-        return [command._plan(context) for command in commands]  # noqa: SLF001
+        returned = [command for command in commands if command.lost is False]
+        histories = {
+            delivery: TransferHistory(delivery, [item for item in returned if item.delivery == delivery], context)
+            for delivery in {command.delivery for command in returned}
+        }
+        return [command._plan(context, histories.get(command.delivery)) for command in commands]  # noqa: SLF001
 
-    def _plan(self, context: StockContext) -> StockPlan:
+    def _plan(self, context: StockContext, history: TransferHistory | None) -> StockPlan:
         stream = self.stream()
         incoming = context.stock[stream].incoming.get(self.delivery)
         if incoming is None and self.lost is not None:
@@ -192,6 +198,10 @@ class CancelIncomingStock(StockCommand):
             )
         if self.lost is not None and not incoming.origin:
             raise CommandRefused(f"applies only to a transfer, but {self.delivery} comes from a supplier", field="lost")
+        based_on = {stream: context.stock.version(stream)}
+        if history and not self.lost and (transfer := history.find(self)):
+            transfer.require_not_found(incoming.origin)
+            based_on[self.stream(incoming.origin)] = history.versions[self.stream(incoming.origin)]
         units, by, at = incoming.outstanding, context.actor, context.now
         event = stocks.IncomingStockCancelled(
             delivery=self.delivery, quantity=units, lost=bool(self.lost), by=by, at=at
@@ -202,7 +212,7 @@ class CancelIncomingStock(StockCommand):
         if self.lost:
             loss = stocks.Adjust(quantity=-units, reason=f"lost in transfer {self.delivery}", by=by, at=at)
             changes.append((self.stream(incoming.origin), loss))
-        return StockPlan(changes, based_on={stream: context.stock.version(stream)})
+        return StockPlan(changes, based_on=based_on)
 
     def conflict(self, earlier: stocks.IncomingStockCancelled) -> str:
         if earlier.lost == bool(self.lost):
@@ -213,7 +223,7 @@ class CancelIncomingStock(StockCommand):
 def outstanding_deliveries(handler: CommandHandler, delivery: str, warehouse: str | None) -> list[ExpectStock]:
     """Return the current announcement of each SKU that has outstanding units. Raises `NotFound` if none has."""
     found, store, delivery = [], handler.store, id_encoding.validate_id(delivery, "delivery")
-    for streams in batches(store.stock.streams_expecting(delivery), BATCH_SIZE):
+    for streams in batches(store.stock.announcements(delivery), BATCH_SIZE):
         cache = StockCache(store.stock, store.now, save_snapshots=False)
         cache.read(streams)
         book = cache.book(streams)

@@ -15,6 +15,7 @@ from orderwright.application.commands.stock_command import (
     StockQuantityCommand,
     check_warehouse,
 )
+from orderwright.application.commands.transfer_history import TransferHistory
 from orderwright.application.commands.validation import positive
 from orderwright.application.submission import parse_note
 from orderwright.domain import id_encoding
@@ -76,6 +77,8 @@ class ReceiveStock(StockQuantityCommand):
 
     Workers then allocate the units to backordered orders. They do so immediately, unless the `consolidation_window_s`
     setting specifies a delay. The units reduce those that are expected or in transit under the same delivery ID.
+    Units of a transfer can arrive at any warehouse, even after they were written off as lost. The command is refused if
+    a count may have added them already.
 
     Args:
         warehouse: The warehouse ID.
@@ -104,14 +107,8 @@ class ReceiveStock(StockQuantityCommand):
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
-        is_announced = bool(context.store.stock.streams_expecting(commands[0].delivery))  # a batch is one delivery
-        return [
-            StockPlan(
-                [(item.stream(), stocks.Receive(quantity=item.quantity, delivery=item.delivery, at=context.now))],
-                _unexpected_units(item, context, is_announced=is_announced),
-            )
-            for item in commands
-        ]
+        history = TransferHistory(commands[0].delivery, commands, context)  # a batch is one delivery
+        return [_plan_receipt(receipt, history, context) for receipt in commands]
 
     def conflict(self, earlier: stocks.StockReceived) -> str:
         if earlier.quantity == self.quantity:
@@ -165,13 +162,32 @@ class AdjustStock(StockQuantityCommand):
         )
 
 
+def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: StockContext) -> StockPlan:
+    transfer = history.find(receipt)
+    if transfer is None:
+        receive = stocks.Receive(quantity=receipt.quantity, delivery=receipt.delivery, at=context.now)
+        notice = _unexpected_units(receipt, context, is_announced=bool(history.announcements))
+        return StockPlan([(receipt.stream(), receive)], notice)
+    surplus = positive(receipt.quantity, "quantity") - transfer.unreceived()
+    notice = ""
+    if surplus > 0:
+        notice = f"{surplus} x {receipt.sku} arrived beyond the expected units, so count it at {transfer.first.origin}"
+    elif transfer.destination != receipt.warehouse:
+        notice = f"{receipt.sku} of transfer {receipt.delivery} was sent to {transfer.destination}"
+    changes = []
+    for warehouse, event in transfer.receive(receipt.warehouse, receipt.quantity, by=context.actor, at=context.now):
+        history.apply(receipt.stream(warehouse), event)
+        changes.append((receipt.stream(warehouse), stocks.Record(event=event, has_left=True)))
+    based_on = {stream: history.versions[stream] for stream, _ in changes}
+    return StockPlan(changes, notice, based_on)
+
+
 def _unexpected_units(receipt: ReceiveStock, context: StockContext, *, is_announced: bool) -> str:
     """Name a surplus, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
     name, sku, awaited = receipt.delivery, receipt.sku, context.stock[receipt.stream()].incoming
     if incoming := awaited.get(name):
-        surplus, recount = receipt.quantity - incoming.outstanding, f", so count it at {incoming.origin}"
-        notice = f"{surplus} x {sku} arrived beyond the expected units{recount if incoming.origin else ''}"
-        return notice if surplus > 0 else ""
+        surplus = receipt.quantity - incoming.outstanding
+        return f"{surplus} x {sku} arrived beyond the expected units" if surplus > 0 else ""
     if meant := [other for other in awaited if _spelling(other) == _spelling(name)]:
         raise CommandRefused(f"{sku} is not expected in {name}; did you mean {meant[0]}?", field="delivery")
     if others := [other for other in context.warehouses if name in context.stock[receipt.stream(other)].incoming]:

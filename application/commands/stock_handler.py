@@ -139,8 +139,10 @@ def _result(booking: Booking) -> CommandResult:
     if not booking.requests:
         return CommandResult(status=Status.NO_CHANGE, notice=notice)
     events = [event for request in booking.requests for event in request.events]
+    # The other events of a receipt only correct where a transfer went, and cancel each other out.
+    receipts = [(stream, event) for stream, event in events if isinstance(event, stocks.StockReceived)]
     effect = Effect(
-        stock=stock_changes(events),
+        stock=stock_changes(receipts or events),
         incoming=tuple(booking.incoming),
         other_orders=tuple(sorted(map(decode_id, booking.orders))),
     )

@@ -17,7 +17,7 @@ from msgspec import Struct
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
-from orderwright.domain.stock import Stock, StockEvent
+from orderwright.domain.stock import Stock, StockEvent, StockExpected
 
 NO_STREAM = 0
 
@@ -237,8 +237,8 @@ class StockStore(Protocol):
         """Return the units received per (stream, delivery ID). Those never expected or received are omitted."""
         ...
 
-    def streams_expecting(self, delivery: str) -> Sequence[str]:
-        """Return the sorted streams in which this delivery was ever expected."""
+    def announcements(self, delivery: str) -> Mapping[str, StockExpected]:
+        """Return the first announcement of this delivery in each stream that has one, sorted by stream."""
         ...
 
     def warehouses(self) -> Sequence[str]:

@@ -14,7 +14,7 @@ from typing import Any
 import structlog
 from psycopg import errors as pg
 
-from orderwright.domain.stock import Stock, StockEvent
+from orderwright.domain.stock import Stock, StockEvent, StockExpected
 from orderwright.infrastructure.postgres.database import Connection, fetch_all, transaction
 from orderwright.infrastructure.postgres.event_rows import Integers, Texts
 from orderwright.infrastructure.postgres.queries import load
@@ -71,10 +71,10 @@ class PostgresStock:
     def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
         return {(stream, delivery): units for stream, delivery, units in self._look_up("received", deliveries)}
 
-    def streams_expecting(self, delivery: str) -> Sequence[str]:
+    def announcements(self, delivery: str) -> Mapping[str, StockExpected]:
         with self._connection() as connection:
-            rows = connection.execute(_SQL["streams_expecting"], {"delivery": delivery}, prepare=False)
-            return [stream for (stream,) in rows]
+            rows = connection.execute(_SQL["announcements"], {"delivery": delivery}, prepare=False)
+            return {stream: codec.decode(*event) for stream, *event in rows}
 
     def warehouses(self) -> Sequence[str]:
         with self._connection() as connection:

@@ -74,9 +74,10 @@ class MemoryStock:
                 units[row.stream, row.event.delivery] += row.event.quantity * isinstance(row.event, StockReceived)
         return dict(units)
 
-    def streams_expecting(self, delivery: str) -> Sequence[str]:
+    def announcements(self, delivery: str) -> Mapping[str, StockExpected]:
         expected = [row for row in self._all_events() if isinstance(row.event, StockExpected)]
-        return sorted({row.stream for row in expected if row.event.delivery == delivery})
+        first = {row.stream: row.event for row in reversed(expected) if row.event.delivery == delivery}
+        return dict(sorted(first.items()))
 
     def warehouses(self) -> Sequence[str]:
         return sorted({warehouse_and_sku(recorded.stream)[0] for recorded in self._all_events()})

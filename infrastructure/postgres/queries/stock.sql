@@ -77,10 +77,10 @@ CROSS JOIN LATERAL (
       AND e.stream = s.stream) AS r
 WHERE r.units IS NOT NULL
 
--- name: streams_expecting
-SELECT DISTINCT e.stream FROM events e
+-- name: announcements
+SELECT DISTINCT ON (e.stream) e.stream, e.type, e.schema, e.data::text FROM events e
 WHERE e.type = 'StockExpected' AND (e.data ->> 'delivery') COLLATE "C" = %(delivery)s
-ORDER BY e.stream
+ORDER BY e.stream, e.version
 
 -- name: force_index_scans
 SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)
