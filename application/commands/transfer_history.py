@@ -1,13 +1,13 @@
 """Read what has happened to the transfers that a receipt or a cancellation may concern."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from datetime import datetime
 
 from orderwright.application.commands.stock_command import StockCommand, StockContext
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock import StockEvent
+from orderwright.domain.stock import StockEvent, StockReceived
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.domain.transfers import Transfer
 
@@ -16,6 +16,7 @@ class TransferHistory:
     """The transfers with one delivery ID, for the SKUs of some commands."""
 
     def __init__(self, delivery: str, commands: Sequence[StockCommand], context: StockContext) -> None:
+        self._delivery = delivery
         self.announcements = context.store.stock.announcements(delivery)
         self._transfers = defaultdict[str, list[Transfer]](list)
         skus = {command.sku for command in commands}
@@ -23,7 +24,7 @@ class TransferHistory:
             warehouse, sku = _warehouse_and_sku(stream)
             if first.origin and sku in skus:
                 self._transfers[sku].append(Transfer(sku=sku, destination=warehouse, first=first))
-        times: dict[str, datetime] = {}
+        times = dict[str, datetime]()
         for command in commands:
             for transfer in self._transfers[command.sku]:
                 for stream in map(command.stream, (command.warehouse, transfer.destination, transfer.first.origin)):
@@ -33,6 +34,11 @@ class TransferHistory:
         for row in sorted(rows, key=lambda row: row.position):
             self.versions[row.stream] = row.version
             self.apply(row.stream, row.event)
+        pairs = [(stream, delivery) for stream in times if stream not in self.announcements]
+        self._received_earlier = Counter(context.store.stock.received(pairs) if pairs else {})
+        for row in rows:
+            if isinstance(row.event, StockReceived):
+                self._received_earlier[row.stream, row.event.delivery] -= row.event.quantity
 
     def apply(self, stream: str, event: StockEvent) -> None:
         """Apply a stored event, or one that an earlier command of the batch will store."""
@@ -43,7 +49,7 @@ class TransferHistory:
     def find(self, command: StockCommand) -> Transfer | None:
         """Return the transfer whose units the command's warehouse gets. Raises `CommandRefused` if that is unclear."""
         announced = self.announcements.get(command.stream())
-        if announced and not announced.origin:
+        if (announced and not announced.origin) or self._received_earlier[command.stream(), self._delivery] > 0:
             return None  # a supplier uses the same ID
         transfers = self._transfers[command.sku]
         unfinished = [transfer for transfer in transfers if transfer.unreceived()]

@@ -162,6 +162,13 @@ def test_a_supplier_can_use_the_id_of_a_transfer_at_another_warehouse(sent):
     assert (levels(sent), sent.violations()) == ((10, 0, 5, 10), [])
 
 
+def test_a_supplier_delivery_continues_after_a_transfer_took_its_id(sent):
+    sent.do(c.ReceiveStock("west", "cup", 5, delivery="po"))
+    sent.do(c.TransferStock("west", "cup", 5, destination="south", delivery="po"))
+    sent.do(c.ReceiveStock("west", "cup", 5, delivery="po", part="2"))
+    assert (levels(sent), sent.violations()) == ((10, 0, 5, 15), [])
+
+
 def test_a_receipt_that_fits_two_transfers_is_refused(sent):
     sent.receive("cup", 5, "south")
     sent.do(c.TransferStock("south", "cup", 5, destination="west", delivery="t1"))
