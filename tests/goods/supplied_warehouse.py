@@ -55,16 +55,17 @@ class SuppliedWarehouse(PhysicalWarehouse):
         """Receive a part of a delivery, all of it, or a supplier's surplus."""
         if truck := self._truck():
             units, truck.parts = self.random.randint(1, truck.units + (not truck.origin)), truck.parts + 1
-            self._retry(
-                c.ReceiveStock(truck.warehouse, truck.sku, units, delivery=truck.delivery, part=f"{truck.parts}")
-            )
+            self._receive_from(truck, truck.warehouse, units)
             self.shelves[truck.warehouse, truck.sku] += units
             truck.units = max(0, truck.units - units)
 
     def give_up(self):
         if truck := self._truck():
             lost = self.random.choice([True, False]) if truck.origin else None
-            self._retry(c.CancelIncomingStock(truck.warehouse, truck.sku, delivery=truck.delivery, lost=lost))
+            cancel = c.CancelIncomingStock(truck.warehouse, truck.sku, delivery=truck.delivery, lost=lost)
+            if not self._retry(cancel) and lost is False:
+                truck.parts += 1
+                self._receive_from(truck, truck.origin, truck.units)
             self.shelves[truck.origin, truck.sku] += truck.units if lost is False else 0
             truck.units = 0
 
@@ -104,6 +105,14 @@ class SuppliedWarehouse(PhysicalWarehouse):
         except CommandRefused as error:
             self.log[-1] += f" (refused: {error})"
             return False
+
+    def _receive_from(self, truck, warehouse, units):
+        """If a count may have found the units of a transfer, do what the refusal says. The rest is then lost."""
+        receipt = c.ReceiveStock(warehouse, truck.sku, units, delivery=truck.delivery, part=f"{truck.parts}")
+        if not self._retry(receipt):
+            self._retry(c.CancelIncomingStock(truck.warehouse, truck.sku, delivery=truck.delivery, lost=True))
+            self._retry(receipt)
+            truck.units = units
 
     def _truck(self):
         trucks = [truck for truck in self.trucks if truck.units]
