@@ -47,7 +47,7 @@ def authorize(context: RequestContext, body: Authorization) -> OperationResult:
 
 
 def capture(context: RequestContext, body: Capture) -> OperationResult:
-    row = context.ledger.row("find_authorization", reference=body.authorization)
+    row = _find_authorization(context, body.authorization)
     if row is None:
         return rejection("unknown_authorization")
     order_id, amount, currency, captured, *_ = row
@@ -75,7 +75,7 @@ def capture(context: RequestContext, body: Capture) -> OperationResult:
 
 
 def void(context: RequestContext, body: Void) -> OperationResult:
-    row = context.ledger.row("find_authorization", reference=body.authorization)
+    row = _find_authorization(context, body.authorization)
     if row is None:
         return rejection("unknown_authorization")
     order_id, amount, currency, captured, *_ = row
@@ -121,6 +121,12 @@ def refund(context: RequestContext, body: Refund) -> OperationResult:
         at=context.now_ms,
     )
     return success("refunded", reference=reference, amount=body.amount, currency=currency)
+
+
+def _find_authorization(context: RequestContext, reference: str) -> Row | None:
+    """Return the authorization, after recording its expiry if that has passed."""
+    context.ledger.run("add_expiry", reference=reference, now=context.now_ms)
+    return context.ledger.row("find_authorization", reference=reference)
 
 
 def _rejection_code(context: RequestContext, row: Row) -> str | None:

@@ -74,6 +74,11 @@ VALUES (:reference, :key, :authorization, :order_id, :amount, :currency, :at)
 -- name: free_authorization
 UPDATE authorizations SET voided = amount - captured, voided_at = :at WHERE reference = :reference
 
+-- name: add_expiry
+INSERT OR IGNORE INTO expiries (authorization, order_id, amount, at)
+SELECT reference, order_id, amount - captured, expires_at FROM authorizations
+WHERE reference = :reference AND voided_at IS NULL AND expires_at <= :now
+
 -- name: find_capture
 -- A capture and its refunded total.
 SELECT captures.order_id, captures.amount, captures.currency, COALESCE(SUM(refunds.amount), 0)

@@ -34,6 +34,14 @@ CREATE TABLE IF NOT EXISTS authorizations (
 ) STRICT;
 CREATE INDEX IF NOT EXISTS authorizations_by_order ON authorizations (order_id);
 
+-- The amounts that expired authorizations have released. The first call after the expiry adds the row.
+CREATE TABLE IF NOT EXISTS expiries (
+    authorization TEXT PRIMARY KEY,
+    order_id      TEXT NOT NULL,
+    amount        INTEGER NOT NULL,
+    at            INTEGER NOT NULL
+) STRICT;
+
 -- Payment methods that cannot be charged again.
 CREATE TABLE IF NOT EXISTS used_tokens (
     order_id TEXT NOT NULL,

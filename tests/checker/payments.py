@@ -182,10 +182,12 @@ def sums_are_equal(evidence: Evidence) -> Findings:
 
 
 def closed_orders_hold_no_funds(evidence: Evidence) -> Findings:
-    """K11: the authorized amount of a closed order is fully captured or voided."""
+    """K11: the authorized amount of a closed order is fully captured, voided or expired."""
     held = Counter[str]()
     for row in evidence.ledger_rows("authorizations"):
         held[row["order_id"]] += row["amount"] - row["captured"] - row["voided"]
+    for row in evidence.ledger_rows("expiries"):
+        held[row["order_id"]] -= row["amount"]
     for order_id, events in evidence.orders.items():
         model = fold(order_id, events)
         if model.outcome is not None and held[order_id] and not model.void_failed:

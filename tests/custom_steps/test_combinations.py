@@ -28,8 +28,7 @@ def open_shop():
     shops = []
     with ExitStack() as stack:
         yield open_shop
-        findings = [finding for shop in shops if not shop.policy.paid_before for finding in shop.violations()]
-        assert [text for text in findings if "still held" not in text] == []  # the ledger does not show an expiry
+        assert [finding for shop in shops if not shop.policy.paid_before for finding in shop.violations()] == []
 
 
 def stripe_statuses(shop):

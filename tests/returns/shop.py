@@ -104,7 +104,7 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
             events.append(
                 {"position": row.position, "stream": row.stream, "version": row.version, "recorded_at": "", **stored}
             )
-        tables = ("authorizations", "captures", "voids", "refunds", "labels", "scans", "mails")
+        tables = ("authorizations", "captures", "voids", "expiries", "refunds", "labels", "scans", "mails")
         return Evidence({"events": events}, {table: self.ledger(table) for table in tables})
 
     def violations(self, evidence=None):
