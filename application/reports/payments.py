@@ -24,6 +24,7 @@ _SOURCES: dict[type[Any], str] = {
     payments.CapturedExternally: "provider",
     payments.RefundedExternally: "provider",
     payments.ExternalRefundFailed: "provider",
+    payments.Disputed: "provider",
     payments.DisputeDecided: "provider",
 }
 

@@ -160,14 +160,15 @@ def _reauthorize(command: AskAgain, payment: Payment) -> Sequence[PaymentEvent]:
 
 
 def _record_dispute(command: RecordDispute, payment: Payment) -> Sequence[PaymentEvent]:
-    """Record a dispute, its result, or both: it may be decided when first reported. Only a win is final."""
+    """Record the dispute's latest status. No result is final, because an appeal can reopen or reverse it."""
     events: list[PaymentEvent] = []
     reference, existing = command.reference, payment.disputes.get(command.reference)
-    if existing is None:
+    recorded_result = existing.lost if existing else None
+    is_reopened = recorded_result is not None and command.lost is None
+    if existing is None or is_reopened:
         events.append(Disputed(reference=reference, amount=command.amount, reason=command.reason, at=command.at))
-    is_open = existing is None or existing.lost is None
-    is_revised = existing and existing.lost and (not command.lost or (command.refund and not existing.refund))
-    if command.lost is not None and (is_open or is_revised):
+    has_new_refund = command.refund and not (existing and existing.refund)
+    if command.lost is not None and (command.lost != recorded_result or has_new_refund):
         events.append(DisputeDecided(reference=reference, lost=command.lost, at=command.at, refund=command.refund))
     return events
 

@@ -364,7 +364,8 @@ class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
 class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
     """The customer disputed the payment with their bank (a chargeback).
 
-    `reference` is the gateway's dispute ID and `reason` is the bank's reason code.
+    `reference` is the gateway's dispute ID and `reason` is the bank's reason code. The event is repeated if an appeal
+    reopens a decided dispute.
     """
 
     LEDGER = None
@@ -382,7 +383,7 @@ class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     """The bank decided a dispute. If `lost` is true, the customer keeps the money. An appeal can reverse this.
 
     If the provider paid the dispute with a refund, `refund` is the `reference` of that `RefundedExternally` event, and
-    the dispute takes no further money. The event is repeated if the refund appears later.
+    the dispute takes no further money unless that refund fails. The event is repeated if the refund appears later.
     """
 
     SCHEMA = 2

@@ -37,16 +37,14 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
         yield from captures_and_voids(order_id, payment, state, now)
     for refund in sorted(state.refunds, key=lambda refund: not refund.ours):  # a failure precedes its replacement
         yield from _refund(payment, state.reference, refund, now)
+    known_refunds = {*payment.external_refunds, *(refund.reference for refund in state.refunds)}
     for dispute in state.disputes:
-        is_counted = dispute.refund in payment.external_refunds or any(
-            refund.reference == dispute.refund and refund.status != "failed" for refund in state.refunds
-        )
         command = RecordDispute(
             reference=dispute.reference,
             amount=dispute.amount,
             reason=dispute.reason,
             lost=dispute.lost,
-            refund=dispute.refund if is_counted else "",
+            refund=dispute.refund if dispute.refund in known_refunds else "",
             at=now,
         )
         yield from decide(command, payment)
@@ -110,7 +108,8 @@ def _refund(payment: Payment, reference: str, refund: RefundState, now: datetime
     known = payment.external_refunds.get(refund.reference)
     if refund.ours and known is None:
         return  # its result is still to be recorded, or an operator recorded it under another reference
-    if known is None and refund.status != "failed":
+    if known is None:  # even if it has failed since, so that the result does not depend on the time of the sync
         yield RefundedExternally(payment=reference, reference=refund.reference, amount=refund.amount, at=now)
-    elif known and not known.failed and refund.status == "failed":
-        yield ExternalRefundFailed(payment=reference, reference=refund.reference, amount=known.amount, at=now)
+    if refund.status == "failed" and not (known and known.failed):
+        amount = known.amount if known else refund.amount
+        yield ExternalRefundFailed(payment=reference, reference=refund.reference, amount=amount, at=now)

@@ -158,11 +158,15 @@ class Refund(Struct, frozen=True, kw_only=True):
 
 
 class Dispute(Struct, frozen=True, kw_only=True, gc=False):
-    """A chargeback. `lost` is None while it is undecided. `refund` is the external refund that paid it, if any."""
+    """A chargeback. `lost` is None while it is undecided. `refund` is the external refund that paid it, if any.
+
+    `appeals` counts how often it was reopened after a decision.
+    """
 
     amount: Money
     lost: bool | None = None
     refund: str = ""
+    appeals: int = 0
 
 
 class FraudAlert(Struct, frozen=True, kw_only=True, gc=False):
@@ -384,7 +388,16 @@ class Payment(Struct, frozen=True, kw_only=True):
     def taken_back(self, currency: str = "") -> int:
         """Return the total of lost disputes in minor units, except those that count as external refunds."""
         lost = [dispute.amount for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
+        lost += [dispute.amount for dispute in self.disputes_with_failed_refund()]
         return sum([amount.amount for amount in lost if currency in {"", amount.currency}])
+
+    def disputes_with_failed_refund(self) -> list[Dispute]:
+        """Return the lost disputes that the provider paid with a refund that then failed.
+
+        The provider does not show who has that money. It counts as the customer's, so that it is not paid again.
+        """
+        failed = {reference for reference, refund in self.external_refunds.items() if refund.failed}
+        return [dispute for dispute in self.disputes.values() if dispute.lost and dispute.refund in failed]
 
     def most_refundable(self, currency: str = "") -> int:
         """Return the captured amount less approved refunds, external refunds and lost disputes, in minor units."""
@@ -480,7 +493,9 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
         case RefundSettled(how=how):
             return _update_share(payment, event, state=how)
         case Disputed(reference=reference, amount=amount):
-            return replace(payment, disputes={**payment.disputes, reference: Dispute(amount=amount)})
+            earlier = payment.disputes.get(reference)
+            opened = Dispute(amount=amount, appeals=earlier.appeals + 1 if earlier else 0)
+            return replace(payment, disputes={**payment.disputes, reference: opened})
         case DisputeDecided(reference=reference, lost=lost):
             decided = replace(payment.disputes[reference], lost=lost, refund=event.refund)
             return replace(payment, disputes={**payment.disputes, reference: decided})

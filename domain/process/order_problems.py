@@ -134,6 +134,7 @@ def order_rules() -> tuple[Rule, ...]:
         _shortfall,
         _disputes,
         _payment_checks,
+        _failed_dispute_refunds,
         _undelivered,
         _voided_labels,
         _shop_changes,
@@ -183,7 +184,7 @@ def money_owed(view: OrderView) -> list[Item]:
             "external_refund",
             _failed_external_refunds(view, overpaid),
             "to the customer: a refund made at the provider failed",
-            "Pay the customer another way, then record it as settled.",
+            "Unless a later refund has replaced it, pay the customer another way. Then record it as settled.",
         ),
         *_debt(
             view,
@@ -238,7 +239,9 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> I
 def _failed_external_refunds(view: OrderView, overpaid: int) -> int:
     """Return the total of the failed external refunds, up to the money that is still kept and not listed otherwise."""
     currency = require_placed(view).total.currency
-    failed = [refund.amount for refund in view.payment.external_refunds.values() if refund.failed]
+    of_disputes = {dispute.refund for dispute in view.payment.disputes_with_failed_refund()}
+    refunds = [refund for reference, refund in view.payment.external_refunds.items() if reference not in of_disputes]
+    failed = [refund.amount for refund in refunds if refund.failed]
     total = sum(amount.amount for amount in failed if amount.currency == currency)
     total -= view.payment.replaced_refunds(currency, failed=True).total()
     return total and min(total, view.payment.most_refundable(currency) + view.payment.prepaid_remainder() - overpaid)
@@ -393,13 +396,14 @@ def _shortfall(view: OrderView) -> Iterator[Item]:
 def _disputes(view: OrderView) -> Iterator[Item]:
     for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
         if dispute.lost is None:
+            key = f"dispute-{number}-appeal-{dispute.appeals}" if dispute.appeals else f"dispute-{number}"
             yield Item(
                 kind=Kind.DISPUTE,
-                key=f"dispute-{number}",
+                key=key,
                 tag="disputed",
                 problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
                 action="Respond at the payment provider before its deadline, then dismiss this item.",
-                actions=(_dismiss(view, f"dispute-{number}"),),
+                actions=(_dismiss(view, key),),
                 amount=dispute.amount,
             )
 
@@ -436,6 +440,24 @@ def _payment_checks(view: OrderView) -> Iterator[Item]:
             action="Refund any payment at the payment provider, then dismiss this item.",
             actions=(_dismiss(view, "unverified-payment"),),
         )
+
+
+def _failed_dispute_refunds(view: OrderView) -> Iterator[Item]:
+    failed = view.payment.disputes_with_failed_refund()
+    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
+        if dispute in failed:
+            key = f"dispute-{number}-refund"
+            yield Item(
+                kind=Kind.PAYMENT_CHECK,
+                key=key,
+                tag="dispute refund failed",
+                problem=(
+                    f"The payment provider resolved the dispute {reference} with a refund of "
+                    f"{format_money(dispute.amount)}, but that refund ({dispute.refund}) failed"
+                ),
+                action="The customer may already have the money. Ask the provider who has it, then dismiss this item.",
+                actions=(_dismiss(view, key),),
+            )
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:

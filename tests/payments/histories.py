@@ -94,6 +94,8 @@ def generate(seed, *, edits=False):
         for _ in range(rng.randint(2, 5)):
             actions[index:index] = [action(), *["poll"] * rng.randrange(2)]
             index += rng.randint(2, 5)
+    if decisions := [index for index, words in enumerate(actions) if "decide" in words]:
+        actions.insert(rng.randint(decisions[0] + 1, len(actions)), pick({"appeal": 3, "lag appeal": 1}))
     if edits:
         options += [option for group in EDIT_OPTIONS if (option := pick(group))]
         options = [option for option in options if not (option == "digital" and "only_gift_card" in options)]

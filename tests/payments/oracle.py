@@ -35,7 +35,7 @@ class Oracle:
         self.account, self.total = account, total
         self.losses = []
         self.alerts = []  # reviews and early fraud warnings
-        self.paid_by_refund = set()  # resolved disputes that Stripe also lists as refunds
+        self.resolutions = {}  # the ID of each resolved dispute that Stripe also lists as a refund, by refund ID
         self.approved_refunds = self.written_off = 0
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
         self.known_captures = Counter()
@@ -57,8 +57,9 @@ class Oracle:
         return [refund for refund in self.account.all("refund") if refund["status"] != "failed"]
 
     def _disputes(self):
-        disputes = self.account.all("dispute")
-        return [item for item in disputes if item["status"] != "won" and item["id"] not in self.paid_by_refund]
+        """Return the disputes that take money. The customer may have it even if the resolving refund has failed."""
+        counted = {self.resolutions.get(refund["id"]) for refund in self._refunds()}
+        return [item for item in self.account.all("dispute") if item["status"] != "won" and item["id"] not in counted]
 
     def check_no_alert(self, processed_events):
         """Check that no known review or warning applies while goods may leave, unless an operator accepted it."""
@@ -136,8 +137,12 @@ class Oracle:
         assert kept + missing >= minimum, f"unlisted: deficit, {state}"
         assert kept - owed + missing <= value, f"overstated: too much is listed as missing, {state}"
         # A failed Dashboard refund was promised to the customer too.
-        failed = sum(r["amount"] for r in self.account.all("refund") if r["status"] == "failed" and not r["metadata"])
+        failures = [refund for refund in self.account.all("refund") if refund["status"] == "failed"]
+        failed = sum(r["amount"] for r in failures if not r["metadata"] and r["id"] not in self.resolutions)
         assert kept - owed + missing >= minimum - failed, f"overstated: too much is listed as owed, {state}"
+        checks = " ".join(item.problem for item in items if item.kind == "payment_check")
+        for refund in failures:
+            assert refund["id"] in checks or refund["id"] not in self.resolutions, "unlisted: a resolution has failed"
         # Dashboard refunds can replace a failed refund, but only one that is still listed for an operator to confirm.
         listed = any(item.key.startswith("refund-") for item in items)
         paid = sum(refund["amount"] for refund in self._refunds() if refund["metadata"] or listed)

@@ -53,14 +53,15 @@ EDITS = {
 }
 
 
-def run(history, trace=lambda _line: None):
+def run(history, trace=lambda _line: None, *, finish=True):
     """Run the history and let the order finish. Raises `AssertionError` if a property does not hold."""
     options, _, actions = history.partition(":")
     scenario = Scenario(set(options.split()), trace)
     with closing(scenario.shop):
         for action in filter(str.strip, actions.split(";")):
             scenario.step(action)
-        scenario.finish()
+        if finish:
+            scenario.finish()
     return scenario
 
 
@@ -92,7 +93,6 @@ class Scenario:
         self.view, self.races, self.violations = OrderView(order_id=ORDER), [], []
         self.polled_at = self.store.now()
         self.paused = self.lose_next = False
-        self.resolutions = set()  # the refunds that resolve disputes
         self.known_alerts = set()  # those that were recorded when the current capture started
         self.captures_before_run = self.oracle.captures()
         self._handle, self.account.handler.handle = self.account.handler.handle, self._on_request
@@ -135,9 +135,9 @@ class Scenario:
                 fields["amount"] = min(amount or charge["amount_captured"], charge["amount_captured"])
                 subject = self.account.get(f"disputes/{self.account.dispute(charge['payment_intent'], **fields)}")
                 if listed == "listed":
-                    self.oracle.paid_by_refund.add(subject["id"])
-                    subject = self.account.set_status(subject["id"], "refunded")
-                    self.resolutions.add(subject["id"])
+                    refund = self.account.set_status(subject["id"], "refunded")
+                    self.oracle.resolutions[refund["id"]] = subject["id"]
+                    subject = refund
                 self._record_loss(subject)
 
     def review(self, kind="review"):
@@ -157,11 +157,15 @@ class Scenario:
         for dispute in self._select("dispute", lambda it: it["status"] not in {"won", "prevented", status}):
             self.account.set_status(dispute["id"], status)
 
+    def appeal(self):
+        for dispute in self._select("dispute", lambda it: it["status"] in {"won", "lost"}):
+            self.account.set_status(dispute["id"], "appeal_needs_response")
+            self.oracle.losses = [loss for loss in self.oracle.losses if loss.object_id != dispute["id"]]
+            self._record_loss(dispute)
+
     def settle_refund(self, status):
         for refund in self._select("refund", lambda it: it["status"] not in {"failed", status}):
-            # If the refund that resolves a dispute fails unseen, Stripe's objects do not show who has the money.
-            if status != "failed" or refund["id"] not in self.resolutions - self.view.payment.external_refunds.keys():
-                self.account.set_status(refund["id"], status)
+            self.account.set_status(refund["id"], status)
 
     # A user of the Stripe Dashboard
 
@@ -255,7 +259,7 @@ class Scenario:
             for alert in self.oracle.alerts:
                 alert.accepted = alert.object_id in self.view.payment.fraud_alerts
             for loss in self.oracle.losses:
-                loss.accepted = loss.object_id in {*self.view.payment.disputes, *self.view.payment.external_refunds}
+                loss.accepted = loss.object_id in self._recorded_losses()
 
     def collect(self, how):
         if settled := self._execute(CollectPayment, how=how).settled:
@@ -405,7 +409,7 @@ class Scenario:
         payment = self.view.payment
         self.bindings.update(filter(None, payment.accepted))
         for loss in self.oracle.losses:
-            loss.known |= loss.object_id in {*payment.disputes, *payment.external_refunds}
+            loss.known |= loss.object_id in self._recorded_losses()
         for alert in self.oracle.alerts:
             alert.known |= alert.object_id in payment.fraud_alerts
         if self._released().keys() - before:
@@ -425,6 +429,11 @@ class Scenario:
     def _check_release(self):
         self.oracle.check_release(self._released().values(), self.inbox.done)
 
+    def _recorded_losses(self):
+        payment = self.view.payment
+        disputes = {reference for reference, dispute in payment.disputes.items() if dispute.lost is not False}
+        return disputes | payment.external_refunds.keys()
+
     def _released(self):
         parcels = self.view.fulfillments.items()
         return {number: p for number, p in parcels if p.picking or p.handed_over or p.open == "hand_over"}
@@ -442,7 +451,9 @@ class Scenario:
 
     def _record_loss(self, subject):
         events = [event["id"] for event in self.account.all("event") if event["data"]["object"]["id"] == subject["id"]]
-        events = events[-1:] if subject["object"] == "payment_intent" else events
+        events = (
+            events[-1:] if subject["object"] == "payment_intent" or subject["status"] in {"won", "lost"} else events
+        )
         known = self.view.order.placed is None
         self.oracle.losses.append(Loss(subject["id"], subject["amount"], self.store.now(), set(events), known))
 

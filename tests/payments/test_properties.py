@@ -185,3 +185,29 @@ def test_the_properties_catch_a_seeded_bug_in_a_refused_edit(kind, expected, mod
     run(history := f"manual: submit; edit add {kind} too_little")
     monkeypatch.setattr(module, attribute, mutate(getattr(module, attribute)))
     assert violation(history).startswith(expected)
+
+
+@pytest.mark.parametrize("poll", ["", "poll"], ids=["appeal unseen", "appeal seen"])
+def test_a_dispute_that_is_won_and_then_lost_on_appeal_is_a_shortfall(poll):
+    scenario = run(f"manual: submit; ship; dispute; decide won; poll; appeal; {poll}; decide lost")
+    assert [item.key for item in order_problems.order_items(scenario.view)] == ["shortfall-4999"]
+
+
+def test_an_appeal_is_listed_although_its_dispute_was_dismissed():
+    scenario = run("manual: submit; ship; dispute; poll; decide won; poll; appeal; poll", finish=False)
+    assert [item.key for item in order_problems.order_items(scenario.view)] == ["dispute-1-appeal-1"]
+
+
+@pytest.mark.parametrize("poll", ["", "poll"], ids=["refund unseen", "refund seen"])
+@pytest.mark.parametrize(("amount", "refunded"), [(4999, []), (800, [4199])])
+def test_a_failed_refund_of_a_prevented_dispute_is_checked_and_not_paid_again(poll, amount, refunded):
+    scenario = run(f"automatic: submit; prevent listed {amount}; {poll}; settle_refund failed; poll")
+    items = order_problems.order_items(scenario.view)
+    assert [item.key for item in items if item.kind == "payment_check"] == ["dispute-1-refund"]
+    assert [item.amount.amount for item in items if item.kind == "money_owed"] == refunded
+
+
+@pytest.mark.parametrize("poll", ["", "poll"], ids=["refund unseen", "refund seen"])
+def test_a_failed_refund_at_stripe_is_owed_whenever_it_is_noticed(poll):
+    scenario = run(f"manual: submit; ship; stripe_refund 500; {poll}; settle_refund failed")
+    assert [item.key for item in order_problems.order_items(scenario.view)] == ["external_refund-500"]

@@ -15,7 +15,7 @@ from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, 
 from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 _LOST_BY_STATUS = {"lost": True, "won": False, "warning_closed": False}
-"""Any other status is undecided, including an inquiry (`warning_...`), which has withdrawn no funds yet."""
+"""Any other status is undecided, including an appeal (`appeal_...`) and an inquiry (`warning_...`)."""
 _LOST_BY_PREVENTION: dict[str | None, bool] = {"resolution": True, "block": False}
 """A resolution refunds the customer, and a block does not. A prevented dispute of any other type is undecided."""
 _RESOLUTION_LEAD_S = 600

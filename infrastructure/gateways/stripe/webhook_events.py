@@ -35,6 +35,7 @@ EVENT_TYPES = (
     "refund.updated",
     "refund.failed",
     "charge.dispute.created",
+    "charge.dispute.updated",  # an appeal has no event type of its own in this list
     "charge.dispute.closed",
     "review.opened",
     "review.closed",

@@ -13,7 +13,10 @@ _TRANSITIONS = {
     "warning_needs_response": {"warning_closed", "needs_response"},
     "needs_response": {"under_review", "won", "lost"},
     "under_review": {"won", "lost"},
-    "lost": {"won"},
+    "lost": {"won", "appeal_needs_response"},
+    "won": {"appeal_needs_response"},
+    "appeal_needs_response": {"appeal_under_review", "won", "lost"},
+    "appeal_under_review": {"won", "lost"},
 }
 
 

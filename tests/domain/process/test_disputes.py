@@ -1,5 +1,9 @@
 """Test that a payment dispute puts the order's unshipped goods on hold for review."""
 
+from itertools import product
+
+import pytest
+
 from orderwright.domain.order import HoldPlaced, HoldReason
 from orderwright.domain.outside import DisputeState, PaymentState
 from orderwright.domain.payment import PaymentSynced
@@ -24,6 +28,16 @@ def test_dispute_holds_an_unshipped_order() -> None:
     view, event_types = report_dispute(PLANNED)
     assert event_types == ["Disputed", "HoldPlaced"]
     assert report_dispute(view) == (view, []), "a duplicate report must be ignored"
+
+
+@pytest.mark.parametrize("statuses", list(product([None, True, False], repeat=3)), ids=str)
+def test_the_latest_status_of_a_dispute_counts(statuses: tuple[bool | None, ...]) -> None:
+    view = PLANNED
+    for lost in statuses:
+        view, _ = report_dispute(view, lost=lost)
+        assert (view.payment.has_open_dispute(), view.payment.taken_back()) == (lost is None, 10 if lost else 0)
+        assert report_dispute(view, lost=lost) == (view, [])
+    assert bool(view.order.holds) == (set(statuses) != {False})
 
 
 def test_no_hold_if_the_order_has_shipped_or_the_dispute_is_won() -> None:
