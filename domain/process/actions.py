@@ -25,6 +25,7 @@ class ActionName(StrEnum):
     CANCEL_ORDER = auto()
     CHANGE_ADDRESS = auto()
     SWAP_SKU = auto()
+    REPEAT_EDIT = auto()
     CHANGE_PAYMENT_METHOD = auto()
     CHARGE_AGAIN = auto()
     RECORD_PAID_ELSEWHERE = auto()
@@ -82,6 +83,8 @@ class Condition(StrEnum):
     STOCK_IS_WRONG = auto()
     SHIP_REGARDLESS = auto()
     CANCELLED_AFTER_BACKUP = auto()
+    EDITED_AFTER_BACKUP = auto()
+    REFUND_WAS_PAID = auto()
 
     @property
     def clause(self) -> str:
@@ -154,6 +157,8 @@ _CLAUSES = {
     Condition.STOCK_IS_WRONG: "the recorded stock is wrong",
     Condition.SHIP_REGARDLESS: "the goods must ship regardless",
     Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
+    Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
+    Condition.REFUND_WAS_PAID: "the customer already got this refund",
 }
 _COMMANDS = {
     ActionName.SHOW_ORDER: "orders show {order}",
@@ -163,6 +168,7 @@ _COMMANDS = {
     ActionName.CANCEL_ORDER: "orders cancel {order} --reason other",
     ActionName.CHANGE_ADDRESS: "orders change {order} --ship-to FILE",
     ActionName.SWAP_SKU: "orders edit {order} --swap LINE:SKU",
+    ActionName.REPEAT_EDIT: "orders edit {order} ...",
     ActionName.CHANGE_PAYMENT_METHOD: "orders change {order} --payment-token-file FILE",
     ActionName.CHARGE_AGAIN: "orders collect {order} --how again",
     ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere",

@@ -17,7 +17,7 @@ from orderwright.domain.process.capture_amounts import value_ordered, value_rema
 from orderwright.domain.process.lost_shipments import exceeds_lost_capture, unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance
-from orderwright.domain.process.payment_forecast import funding, to_charge
+from orderwright.domain.process.payment_forecast import funding, to_charge, to_refund
 from orderwright.domain.process.shop_connection import STATUS_HOLD
 from orderwright.domain.values import Money
 
@@ -140,6 +140,9 @@ def _reports_if_left(view: OrderView, parcels: Iterable[int]) -> list[Action]:
 
 
 def _recovery_advice(view: OrderView, release: Action) -> Advice:
+    repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
+    if paid_edit := _lost_paid_edit(view):
+        return _lost_edit_advice(view, paid_edit, release)
     if numbers := unrecorded_parcels(view):
         if exceeds_lost_capture(view, numbers[0]):
             action = (
@@ -148,10 +151,11 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:
             )
             return action, (Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=numbers[0]),)
         action = (
-            f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries and cancellations made after the backup, "
-            "then release the order. That records the parcel as shipped, with all the units that it then contains."
+            f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
+            "backup, then release the order. That records the parcel as shipped, with all the units that it then "
+            "contains."
         )
-        return action, (release,)
+        return action, (release, repeat_edit)
     due = to_charge(view, value_remaining(view).amount)
     effect = f"Releasing it ships the remaining goods and charges {_format(view, due) if due else 'nothing more'}."
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
@@ -159,8 +163,40 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:
     reports = _reports_if_left(view, unshipped)
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:
         return f"If the order was cancelled after the backup, cancel it again. {effect}", (cancel, release, *reports)
-    action = "Repeat any lost cancellation, hold or address change. If goods have left, report them as shipped."
-    return f"{action} Otherwise, release the order. {effect}", (release, cancel, *reports)
+    action = "Repeat any lost cancellation, edit, hold or address change. If goods have left, report them as shipped."
+    return f"{action} Otherwise, release the order. {effect}", (release, cancel, repeat_edit, *reports)
+
+
+def _lost_paid_edit(view: OrderView) -> int:
+    """Return the number of a lost edit whose payment the shop has kept and no later edit has used, or 0."""
+    for edit in reversed(view.order.edits):
+        if edit.status == "applied":
+            break
+        number = edit.request.number
+        is_lost = edit.refusal is not None and edit.refusal.reason == "lost"
+        if is_lost and _kept_for_edit(view, number):
+            return number
+    return 0
+
+
+def _kept_for_edit(view: OrderView, number: int) -> int:
+    surcharge = view.payment.surcharges.get(number)
+    if surcharge is None or surcharge.status != "captured":
+        return 0
+    return surcharge.amount.amount - view.payment.refunded_on(surcharge.reference)
+
+
+def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
+    paid, value = _format(view, _kept_for_edit(view, number)), value_remaining(view).amount
+    refund = to_refund(view, value)
+    goods = "records the old goods as shipped" if unrecorded_parcels(view) else "ships the old goods"
+    money = f"refunds {_format(view, refund)}" if refund else f"charges {_format(view, to_charge(view, value))}"
+    action = (
+        f"Edit {number} was lost, and the customer has paid {paid} for it. Repeat that edit without a new payment, and "
+        f"any other lost change. Then release the order. A release without the edit {goods} and {money}."
+    )
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
+    return action, (Action(ActionName.REPEAT_EDIT, view.order_id, number=number), cancel, release)
 
 
 def _label_problems(view: OrderView) -> Iterator[str]:
