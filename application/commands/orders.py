@@ -188,13 +188,13 @@ class HoldOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
-    """Release the hold that has the given `name` or, without a name, the unnamed holds.
+    """Release the hold that has the given `name` or, without a name, every hold that was placed without one.
 
-    If several unnamed holds have the same reason, each needs its own release: first the caller's, then the oldest.
+    If the hold rule returned a list of reasons, each of those needs its own release.
 
     Args:
         order_id: The shop's order ID.
-        reason: The reason of the unnamed hold to release. Defaults to all reasons.
+        reason: The reason of the unnamed holds to release. Defaults to all reasons.
         note: An explanation, stored in the order's history.
         name: The name of the hold to release.
     """
@@ -215,7 +215,7 @@ class ReleaseOrder(OrderCommand):
         release = orders.ReleaseHold(
             reason=None, note=context.encrypt(view, self.note), by=context.actor, at=context.now
         )
-        holds = holds_to_release(view.order, self.reason, self.name or "", context.actor)
+        holds = holds_to_release(view.order, self.reason, self.name or "")
         return on_order(view, *(msgspec.structs.replace(release, name=hold.name) for hold in holds))
 
     def effect(self, change: Transition) -> Effect:
@@ -228,10 +228,12 @@ class ReleaseOrder(OrderCommand):
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         released = earlier.find(orders.HoldReleased)
         try:
-            holds = holds_to_release(earlier.before.order, self.reason, self.name or "", released[0].by)
+            holds = holds_to_release(earlier.before.order, self.reason, self.name or "")
         except CommandRefused:
             return False
-        return {hold.name for hold in holds} == {event.name or event.reason for event in released}
+        # Version 0.3.0 released only one unnamed hold of each reason.
+        has_same_reasons = {hold.reason for hold in holds} == {event.reason for event in released}
+        return has_same_reasons and {event.name or event.reason for event in released} <= {hold.name for hold in holds}
 
 
 @dataclass(frozen=True, kw_only=True)

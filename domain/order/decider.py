@@ -199,7 +199,9 @@ def _change_address(command: ChangeShippingAddress, order: Order) -> Sequence[Or
 
 
 def _release_if_held(reason: HoldReason, by: str, at: datetime, order: Order) -> list[HoldReleased]:
-    return [HoldReleased(reason=reason, note="", by=by, at=at)] if reason in order.holds else []
+    """Release every unnamed hold with this reason."""
+    names = [hold.name for hold in order.holds.values() if hold.reason is reason and not hold.is_named]
+    return [HoldReleased(reason=reason, note="", by=by, at=at, name="" if name == reason else name) for name in names]
 
 
 def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:

@@ -1,7 +1,7 @@
 """Rules for the names of holds, and for which holds a release applies to.
 
 A name that the holder chose starts with a lowercase letter. An unnamed hold is identified by its reason (`OTHER`), and
-a further unnamed hold with that reason also by its ordinal (`OTHER-2`). Workers place and release only the former kind.
+a further unnamed hold with that reason also by its ordinal (`OTHER-2`). Workers place only the former kind.
 """
 
 import re
@@ -38,11 +38,11 @@ def generated_name(order: Order, reason: HoldReason) -> str:
     return f"{reason}-{order.holds_placed + 1}" if reason in order.holds else ""
 
 
-def holds_to_release(order: Order, reason: HoldReason | None, name: str, by: str) -> list[Hold]:
-    """Return the hold with this name or, without a name, one unnamed hold of each matching reason.
+def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list[Hold]:
+    """Return the hold with this name or, without a name, every unnamed hold with a matching reason.
 
-    Of several unnamed holds with one reason, the actor's own comes first, and then the oldest. Each therefore needs its
-    own release. Raises `CommandRefused` if the request fits no hold and cannot be the repetition of a release.
+    The reasons that the hold rule lists are separate checks, so one release ends only the oldest of those. Raises
+    `CommandRefused` if the request fits no hold and cannot be the repetition of a release.
     """
     if name:
         known = [hold for hold in order.all_holds if hold.name == name]
@@ -56,8 +56,6 @@ def holds_to_release(order: Order, reason: HoldReason | None, name: str, by: str
     if matching and all(hold.is_named for hold in order.all_holds if reason in (None, hold.reason)):
         names = ", ".join(hold.name for hold in matching)
         raise CommandRefused(f"a named hold is released only by its name; specify one of {names}", field="name")
-    chosen: dict[HoldReason, Hold] = {}
-    for hold in sorted(matching, key=lambda hold: hold.by != by):
-        if not hold.is_named:
-            chosen.setdefault(hold.reason, hold)
-    return [hold for hold in matching if hold in chosen.values()]
+    unnamed = [hold for hold in matching if not hold.is_named]
+    later_rule_holds = [hold for hold in unnamed if hold.rule_reason][1:]
+    return [hold for hold in unnamed if hold not in later_rule_holds]

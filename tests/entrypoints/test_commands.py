@@ -176,8 +176,8 @@ def test_the_cli_keeps_a_second_hold_and_says_which_holds_remain(shop, cli):
     for options in ("--note legal", "--note address", "--name export --until 2100-01-01"):
         assert "o1: the order was put on hold" in cli(f"orders hold o1 {options}").stderr
     assert re.search(r"HOLDS.*OTHER-2.*export.*2100-01-01", cli("orders show o1").stdout, re.DOTALL)
-    assert "still on hold: OTHER-2, export" in cli("orders release o1").stderr
-    assert "still on hold: OTHER-2\n" in cli("orders release o1 --name export").stderr
+    assert "still on hold: export\n" in cli("orders release o1").stderr
+    assert "still on hold" not in cli("orders release o1 --name export").stderr
 
 
 def test_one_key_cancels_two_orders(shop, cli):

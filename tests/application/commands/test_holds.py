@@ -1,4 +1,4 @@
-"""Several holders can hold one order, and each releases only its own hold."""
+"""Several holders can hold one order, and a named hold ends only with a release by its name."""
 
 from contextlib import closing
 from datetime import timedelta
@@ -26,18 +26,18 @@ def names(shop):
     return list(holds)
 
 
-def test_two_unnamed_holds_with_different_notes_need_two_releases(shop, do):
+def test_two_unnamed_holds_with_different_notes_end_with_one_release(shop, do):
     do(HoldOrder, note="legal")
     assert do(HoldOrder, note="address").applied
     assert not do(HoldOrder, note="address").applied
-    assert do(ReleaseOrder).notice == "the order is still on hold: OTHER-2"
+    assert names(shop) == ["OTHER", "OTHER-2"]
     assert (do(ReleaseOrder).notice, names(shop)) == ("", [])
 
 
-def test_an_unnamed_release_prefers_the_actors_own_hold(shop, do):
+def test_one_of_two_unnamed_holds_is_released_by_its_generated_name(shop, do):
     do(HoldOrder, "legal", note="legal")
     do(HoldOrder, "support", note="address")
-    do(ReleaseOrder, "support")
+    do(ReleaseOrder, "support", name="OTHER-2")
     assert names(shop) == ["OTHER"]
 
 
@@ -73,9 +73,10 @@ def test_an_invalid_name_is_refused(kind, name):
         kind("o1", name=name)
 
 
-def test_a_new_payment_method_releases_no_named_hold(shop, do):
+def test_a_new_payment_method_releases_every_unnamed_payment_hold_and_no_named_one(shop, do):
     do(HoldOrder, reason="AWAITING_PAYMENT", name="invoice")
     do(HoldOrder, reason="AWAITING_PAYMENT")
+    do(HoldOrder, reason="AWAITING_PAYMENT", note="reminded")
     do(ChangePaymentToken, token="tok_new")
     assert names(shop) == ["invoice"]
 

@@ -94,8 +94,8 @@ def test_an_order_shows_its_tags_and_holds_and_each_hold_is_released_by_name(cli
     order = client.get_order("o1")
     assert (order.tags, order.holds) == (("b2b",), ("OTHER",))
     assert [hold.name for hold in order.hold_details] == ["legal", "OTHER", "OTHER-3"]
-    assert client.execute(commands.ReleaseOrder("o1")).notice == "the order is still on hold: legal, OTHER-3"
     assert client.execute(commands.ReleaseOrder("o1", name="OTHER-3"))
+    assert client.execute(commands.ReleaseOrder("o1")).notice == "the order is still on hold: legal"
     assert client.get_order("o1").status == "held"
     assert client.execute(commands.ReleaseOrder("o1", name="legal"))
     assert client.get_order("o1").holds == ()
