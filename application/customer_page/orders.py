@@ -37,6 +37,8 @@ from orderwright.domain.values import by_line
 ACTOR = "customer"
 MAX_ATTEMPTS, ATTEMPT_WINDOW = 5, timedelta(days=1)
 MIN_POSTAL_CODE_LENGTH = 3
+REGIONS_WITHOUT_POSTAL_CODES = {"HK": "999077", "MO": "999078"}
+"""Each region maps to the code that China Post uses for all of it."""
 
 
 class Attempts(Protocol):
@@ -60,8 +62,12 @@ class OpenedOrder:
     def postal_code(self) -> str:
         """The code that unlocks the order. It is empty if the addresses have none, or a placeholder such as 00000."""
         addresses = filter(None, (self.person.ship_to, self.person.bill_to))
-        codes = (_normalize(address.postal_code or "", self.person.ship_to.country) for address in addresses)
-        return next((code for code in codes if len(code) >= MIN_POSTAL_CODE_LENGTH and code.strip("0x")), "")
+        codes = (
+            _normalize(address.postal_code or "", self.person.ship_to.country)
+            for address in addresses
+            if address.country not in REGIONS_WITHOUT_POSTAL_CODES
+        )
+        return next((code for code in codes if not _is_placeholder(code)), "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,6 +176,12 @@ class CustomerOrders:
 def _is_too_late(view: OrderView) -> bool:
     """Return whether a parcel has left or is packed. A packed one may already be with the carrier."""
     return any(p.has_left() or p.leaving or (p.packed and not p.stood_down) for p in view.fulfillments.values())
+
+
+def _is_placeholder(code: str) -> bool:
+    """Return whether anyone could guess the code, such as 00000, or a word such as None that an export wrote."""
+    has_nonzero_digit = any(character.isdigit() for character in code.replace("0", ""))
+    return len(code) < MIN_POSTAL_CODE_LENGTH or not has_nonzero_digit or code in REGIONS_WITHOUT_POSTAL_CODES.values()
 
 
 def _normalize(postal_code: str, country: str) -> str:
