@@ -14,11 +14,13 @@ from urllib.parse import urlencode
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import ListedCall
+from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
 from orderwright.infrastructure.gateways.easypost.client import Client
 from orderwright.infrastructure.gateways.easypost.objects import ShipmentList
 from orderwright.infrastructure.gateways.easypost.shipment_body import REFERENCE_KEY_LENGTH
 
-PAGE_SIZE = 100
+PAGE_SIZE = 40
+"""A shipment with the rates of three carriers has about 16 kB, and a response may have 1 MiB."""
 RETRY_DELAYS_S = (0.5, 2.0, 8.0)
 CLOCK_MARGIN = timedelta(minutes=10)
 _REFERENCE = re.compile(r"(?P<key>\S+:label:[0-9]+) x(?P<units>[0-9]+)")
@@ -36,6 +38,7 @@ class ShipmentLinker:
     def __init__(self, client: Client, shipments: CarrierShipments) -> None:
         self._client = client
         self._shipments = shipments
+        self._page_size = PAGE_SIZE
         self._lock = threading.Lock()
         self._cursors: dict[tuple[datetime, datetime], str | None] = {}  # None: the period is complete
 
@@ -71,10 +74,10 @@ class ShipmentLinker:
             "start_datetime": f"{(period[0] - CLOCK_MARGIN).astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
             "end_datetime": f"{(period[1] + CLOCK_MARGIN).astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
             "purchased": "true",
-            "page_size": PAGE_SIZE,
             **({"before_id": cursor} if cursor else {}),
         }
-        page, calls = self._client.get(f"/shipments?{urlencode(query)}", ShipmentList), []
+        page = self._list(query)
+        calls = []
         for shipment in page.shipments:
             match, label = _REFERENCE.fullmatch(shipment.reference or ""), shipment.postage_label
             if (
@@ -95,3 +98,14 @@ class ShipmentLinker:
                         )
                     )
         return calls, page.shipments[-1].id if page.has_more and page.shipments else None
+
+    def _list(self, query: dict[str, str]) -> ShipmentList:
+        """Read one page. The page size halves, also for later pages, whenever a response exceeds the size limit."""
+        while True:
+            size = self._page_size
+            try:
+                return self._client.get(f"/shipments?{urlencode({**query, 'page_size': size})}", ShipmentList)
+            except Transient as error:
+                if size == 1 or not error.reason.endswith(BODY_TOO_LARGE):
+                    raise
+                self._page_size = size // 2

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from orderwright.application.imports.shopify_graphql import ORDER_GID
 from orderwright.domain.errors import OutcomeUnknown, Transient
+from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
 from orderwright.infrastructure.shops.shopify.client import MAX_COST, PAGE_INFO, Client, Page, next_cursor, parse
 
 Json = dict[str, Any]
@@ -89,8 +90,15 @@ def read_orders(client: Client, ids: Sequence[str]) -> Iterator[Json]:
 
 
 def _first_pages(client: Client, ids: Sequence[str]) -> list[Json | None]:
+    """Read the orders, in smaller parts if the response exceeds the size limit."""
     gids = [ORDER_GID + order_id for order_id in ids]
-    orders = client.call(_ORDERS, list[Json | None], {"ids": gids}, len(ids))
+    try:
+        orders = client.call(_ORDERS, list[Json | None], {"ids": gids}, len(ids))
+    except OutcomeUnknown as error:
+        if len(ids) == 1 or not error.reason.endswith(BODY_TOO_LARGE):
+            raise
+        half = len(ids) // 2
+        return _first_pages(client, ids[:half]) + _first_pages(client, ids[half:])
     if len(orders) != len(ids) or any(o is not None and o.get("id") != g for o, g in zip(orders, gids, strict=True)):
         raise OutcomeUnknown("Shopify did not return the requested orders")
     return orders

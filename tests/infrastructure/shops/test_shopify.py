@@ -306,3 +306,8 @@ def test_a_damaged_response_raises_only_the_documented_errors(fake, connect, dam
         for order in api.read([order_id]).values():
             assert order.id == order_id
             convert(order.exported, ImportOptions())
+
+
+def test_orders_that_together_exceed_the_response_limit_are_read_in_parts(fake, connect):
+    orders = [fake.checkout({"CUP": 1}, street="x" * 300_000) for _ in range(5)]
+    assert list(connect().read(orders)) == orders

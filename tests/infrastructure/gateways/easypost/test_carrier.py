@@ -1,6 +1,7 @@
 """The EasyPost adapter against the fake API."""
 
 import json
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from msgspec.structs import replace
@@ -248,3 +249,20 @@ def test_an_export_carries_the_tax_ids_and_the_exemption(account, make_router, e
     assert shipment["tax_identifiers"] == [
         {"entity": "SENDER", "tax_id_type": "IOSS", "tax_id": "IM2760000000", "issuing_country": "DE"}
     ]
+
+
+@pytest.mark.parametrize("extra_bytes", [12_000, 100_000])
+def test_a_restore_lists_every_label_however_large_the_shipments_are(account, make_router, extra_bytes):
+    send(make_router())
+    original = account.shipments.popitem()[1]
+    keys = [f"o{number}+1:label:1" for number in range(120)]
+    for number, key in enumerate(keys):
+        name = f"shp_{number:032}"
+        changes = {"id": name, "reference": f"{key} x2", "tracking_code": f"T{number}", "padding": "x" * extra_bytes}
+        account.shipments[name] = original | changes
+    now = datetime.now(UTC)
+    since = now - timedelta(hours=1)
+    assert {call.key for call in make_router().carrier.linker.link_all(since)} == set(keys)
+    worker = make_router().carrier
+    assert any(worker.linker.link_next_page(since, now) for _ in keys)
+    assert all(worker.shipments.by_tracking(f"T{number}") for number in range(120))
