@@ -53,6 +53,8 @@ class Backend:
     print_batches: Callable[[], "PrintBatchBuilder"]
     idempotency_keys: Callable[[], IdempotencyKeys]
     log_data_access: Callable[[str, Sequence[str]], None]
+    can_log_data_access: Callable[[], bool]
+    """Returns False for a read-only database login."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -69,10 +69,10 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
 ) -> Page[Order]:
     """List orders, newest first. The filters use a read model, which can lag behind recent changes.
 
-    A `customer_id` that contains `@` is an email address. It requires the scope `personal-data`, and is logged.
+    `customer_id` matches only the shop's exact customer ID, never an order's email address. If it contains `@`, the
+    request is logged.
     """
-    if customer_id and "@" in customer_id:
-        context.require(Scope.PERSONAL_DATA)
+    if customer_id and "@" in customer_id and context.backend.can_log_data_access():
         context.backend.log_data_access(context.actor, [EMAIL_SEARCH])
     criteria = OrderFilter(
         # Orders in storage format 1 have the shop's customer ID instead of a pseudonym.

@@ -51,6 +51,7 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
         labels=storage.label_documents,
         idempotency_keys=lambda: PostgresIdempotencyKeys(_api_pool(runtime)),
         log_data_access=log_data_access,
+        can_log_data_access=lambda: WebUsers(_api_pool(runtime)).can_log_data_access(),
         print_batches=partial(runtime.queries.print_batches, log_data_access),
     )
 

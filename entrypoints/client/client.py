@@ -201,8 +201,7 @@ class Client:
 
         Args:
             customer_id: The shop's customer ID. Omit it to list all orders. Passing None raises an error, so that
-                a guest without an ID cannot see all orders. A search for an ID that contains `@` is logged, and an API
-                token needs the scope `personal-data` for it.
+                a guest without an ID cannot see all orders. A search for an ID that contains `@` is logged.
             status: The current `Order.status`. `shipped` means in transit; the CLI, the SQL tables and the metrics call
                 it `handed_over`. A listed order can already have a newer status.
             payment_status: A value of `Order.payment_status`.

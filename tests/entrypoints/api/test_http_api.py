@@ -3,6 +3,7 @@
 import inspect
 import json
 import re
+from contextlib import closing
 from functools import partial
 from types import SimpleNamespace
 
@@ -15,10 +16,13 @@ from orderwright.application.api.commands import operation_name
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.api.scopes import Scope
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.api.app import RateLimit
 from tests.corpus import document
 from tests.entrypoints.api.server import api_server
+from tests.waiting import await_that
 
 PRIVATE = "customer@example.com"
 
@@ -28,12 +32,18 @@ def test_every_public_command_has_an_operation():
     assert set(map(operation_name, public)) - OPERATIONS.keys() == set(), "add it to its feature in application/api/"
 
 
-def test_a_search_by_email_address_needs_the_personal_data_scope_and_is_logged(api, module_database):
-    reader = api.tokens.create("searcher", [Scope.READ], actor="test")
-    trusted = api.tokens.create("support", [Scope.READ, Scope.PERSONAL_DATA], actor="test")
-    assert api.send("GET", f"/orders?customer_id={PRIVATE}", token=reader).status == 403
-    assert api.send("GET", "/orders?customer_id=C-1", token=reader).status == 200
-    assert api.send("GET", f"/orders?customer_id={PRIVATE}", token=trusted).status == 200
+def test_the_read_scope_finds_an_exact_customer_id_with_an_at_sign_but_no_email_address(api, module_database):
+    reader = api.tokens.create("support", [Scope.READ], actor="test")
+    for order_id, customer_id in (("by-id", PRIVATE), ("by-email", "C-77")):
+        order = document(order_id=order_id, customer_id=customer_id, email=PRIVATE)
+        assert api.send("POST", "/orders", json=order).status == 201
+    with Runtime(Settings.model_validate({"database_url": module_database})) as runtime:
+        projections = runtime.storage.projections()
+        projections.install()
+        with closing(projections.projector_without_leases()) as projector:
+            await_that(lambda: not ((result := projector.advance()).more or result.held_back))
+    found = api.send("GET", f"/orders?customer_id={PRIVATE}", token=reader).json()["items"]
+    assert [(order["order_id"], order["customer"]) for order in found] == [("by-id", None)]
     with Client.connect(module_database, by="script") as client:
         client.list_orders(customer_id=PRIVATE)
     with psycopg.connect(module_database) as connection:
