@@ -6,6 +6,8 @@ from pkgutil import resolve_name
 from traceback import extract_tb
 from typing import Any
 
+from orderwright.domain.outside_text import quote
+
 
 def import_object(path: str) -> Any:  # noqa: ANN401 - a class or function
     """Import `module:name` from the installed packages or the working directory."""
@@ -19,4 +21,4 @@ def describe_exception(error: BaseException) -> str:
     _, *frames = extract_tb(error.__traceback__)
     own = [frame for frame in frames if frame.filename == frames[0].filename]
     location = f" at {PurePath(own[-1].filename).name}:{own[-1].lineno}" if own else ""
-    return f"{type(error).__name__}{location}: {error}"
+    return f"{type(error).__name__}{location}: {quote(str(error))}"

@@ -8,7 +8,7 @@ from msgspec import Struct
 class Event(Struct, frozen=True, gc=False):
     """A stored event. The class name and the field names are the stored names: never change them.
 
-    Free text that a person typed goes in a field `note: Note`. Encryption and redaction find it by that name.
+    Free text from a person or a service goes in a field `note: Note`. Encryption and redaction find it by that name.
     """
 
     SCHEMA: ClassVar[int] = 1

@@ -9,6 +9,7 @@ from orderwright.application.api.operation import Id, Number, Operation, stored_
 from orderwright.application.api.scopes import Scope
 from orderwright.application.dead_letters.action_types import Operator, Outcome
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
+from orderwright.application.queries.dead_letter_detail import with_service_message
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -32,12 +33,14 @@ def list_dead_letters(
 
 
 def get_dead_letter(context: Context, *, dead_letter_id: Number, personal_data: bool = False) -> DeadLetter:
-    """Get a dead letter. Set `personal_data` to include the message body."""
+    """Get a dead letter. Set `personal_data` to include the message body, and what the service wrote in `error`."""
     record = context.backend.dead_letters().get(dead_letter_id)
-    if not personal_data or record.body is None:
+    if not personal_data:
         return _model(record)
     context.backend.log_data_access(context.actor, [f"dead letter {dead_letter_id}"])
-    return replace(_model(record), body=record.body.decode(errors="backslashreplace"))
+    record = with_service_message(record, context.backend.store, context.backend.keys)
+    body = None if record.body is None else record.body.decode(errors="backslashreplace")
+    return replace(_model(record), body=body)
 
 
 def retry_dead_letter(context: Context, *, dead_letter_id: Number, reason: str) -> DeadLetter:

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.open_enum import OpenEnum
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import EventReader
@@ -17,6 +18,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import Task
+from orderwright.domain.process.jobs import JobKey, Step
 
 PAGE_SIZE = 200
 
@@ -68,7 +70,10 @@ def _describe(view: OrderView, task: Task, keys: Decryptor | None) -> OrderStep:
     if keys and run.data:
         with suppress(msgspec.DecodeError):  # the placeholder of erased data
             data = msgspec.json.decode(keys.decrypt_note(run.data), type=dict[str, Any])
-    reason = run.reason or (keys.decrypt_note(run.refusal) if keys else "")
+    reason = run.reason
+    if keys:
+        call = JobKey(view.order_id, Step.CUSTOM, task.parcel, task.ordinal)
+        reason = reveal_message(reason, view, call, keys) or keys.decrypt_note(run.refusal)
     return OrderStep(
         order_id=decode_id(view.order_id),
         name=task.step.name,

@@ -19,9 +19,10 @@ from orderwright.application.ports.store import AppendRequest, JobDisposition, L
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process import OrderView, Policy, StepFailed, steps
+from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived, StepFailed, steps
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.steps import Context, StepResult
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.streams import is_stock_stream
 
@@ -31,6 +32,7 @@ class Call:
     """An external request to send after the append commits.
 
     If `act` is false, only look up the status of an earlier attempt. `act_within` limits how late it may be sent.
+    `customer` is the pseudonym whose key encrypts free text in the response.
     """
 
     run: Job
@@ -39,6 +41,7 @@ class Call:
     act: bool = True
     act_within: timedelta | None = None
     traceparent: str = ""
+    customer: str = ""
 
 
 @dataclass(slots=True)
@@ -182,6 +185,7 @@ class _OrderRunner:
             else:
                 self._skipped.add(job.key)
             return
+        self._record_message(job)
         self._attempt(job, lambda: steps.conclude(self._view, job, response, self._context))
 
     def begin(self, job: Job) -> None:
@@ -308,7 +312,13 @@ class _OrderRunner:
         if step_result.request is not None:
             inquire = step_result.inquire or job.attempts > 1 or job.crashes > 0
             self._calls[job.key] = Call(
-                job, step_result.request, inquire, step_result.may_resend, step_result.resend_within, self._traceparent
+                job,
+                step_result.request,
+                inquire,
+                step_result.may_resend,
+                step_result.resend_within,
+                self._traceparent,
+                require_placed(self._view).person.owner,
             )
         elif step_result.again_after is not None:
             self._rescheduled[job.key] = step_result
@@ -332,12 +342,22 @@ class _OrderRunner:
         if job.key in self._carried:
             return  # its row is inserted as ready; the failure counts once a worker claims it
         decision = self._options.retry_decider.decide(error, job, self._context.now)
+        # Attempts that do not count are unlimited, so only the first of them adds an event.
+        if isinstance(decision, GiveUp) or decision.keep_attempt or job.key[1:] not in self._view.process.messages:
+            self._record_message(job)
         if isinstance(decision, GiveUp):
             self._give_up(job, decision)
             return
         if decision.unknown:
             self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
         self._failures[job.key] = decision
+
+    def _record_message(self, job: Job) -> None:
+        if not job.message:
+            return
+        order_id, step, part, ordinal = job.key
+        received = ServiceMessageReceived(step=step, part=part, ordinal=ordinal, note=job.message, at=self._context.now)
+        self._apply(StepResult(changes=((processes.process_stream(order_id), (received,)),)))
 
     def _give_up(self, job: Job, decision: GiveUp) -> None:
         if decision.unknown:

@@ -1,17 +1,20 @@
 """Query one dead letter (a failed job or rejected message), with its history and the ways to resolve it."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal, NamedTuple
 
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.encryption import Decryptor
+from orderwright.application.ports.store import EventReader
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.domain.errors import Poison
+from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.steps import can_resolve
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 
@@ -47,7 +50,7 @@ class DeadLetterQuery:
     def get(self, dead_letter_id: int, *, personal_data: bool = False) -> DeadLetterDetail:
         """Return the dead letter. Raises `CommandRefused` if it does not exist.
 
-        `personal_data` applies to the history. `record` is complete, so the caller decides whether to show its body.
+        `personal_data` applies to the history and the error. The caller decides whether to show the body of `record`.
         """
         record = self.manager.get(dead_letter_id)
         [retry] = self.manager.dry_run([dead_letter_id])
@@ -63,7 +66,7 @@ class DeadLetterQuery:
             for recorded in events
         ]
         return DeadLetterDetail(
-            record=record,
+            record=with_service_message(record, self.manager.store, self.keys) if personal_data else record,
             retry=retry,
             history=history,
             advice=self.manager.advice(record),
@@ -83,3 +86,14 @@ class DeadLetterQuery:
         if is_rejected_refund(view, job):
             return "refused_refund"
         return "unknown_outcome" if can_resolve(view, job) else None
+
+
+def with_service_message(
+    record: DeadLetterRecord, store: EventReader, keys: Callable[[], Decryptor]
+) -> DeadLetterRecord:
+    """Return the dead letter with the decrypted message of the service in its reason."""
+    job = record.run
+    if job is None or PLACEHOLDER not in record.reason:
+        return record
+    events = [row for row in store.read_orders([job.order_id]) if row.recorded_at <= record.died_at]
+    return replace(record, reason=reveal_message(record.reason, view_of(job.order_id, events), job, keys()))

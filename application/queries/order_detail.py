@@ -9,6 +9,7 @@ from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.custom_steps.queries import OrderStep, order_steps
 from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
@@ -140,6 +141,8 @@ class OrderDetailQuery:
         events, keys = order_events(self.store, order_id, as_of), self.keys()
         summary, view = fold_order(events), view_of(order_id, events)
         jobs = self.store.runs(order_id) if as_of is None else []
+        if personal_data:
+            jobs = [_with_message(job, view, keys) for job in jobs]
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
         owed = unpaid_parcel_numbers(view) if summary.outcome is None else []
@@ -185,6 +188,10 @@ class OrderDetailQuery:
             backorder=describe_backorder(view, self.promises.of_orders([view])[0]),
             returns=describe_open_returns(view),
         )
+
+
+def _with_message(job: JobRow, view: OrderView, keys: Decryptor) -> JobRow:
+    return job._replace(last_error=job.last_error and reveal_message(job.last_error, view, job.key, keys))
 
 
 def _holds_step_data(entry: OrderEvent) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Literal, Protocol
+from typing import Literal, Protocol, cast
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import PAGE, Progress, iter_orders, read_views
+from orderwright.application.engine.service_messages import separate_message
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused, OrderwrightError, Poison, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import decode_id
@@ -189,7 +190,7 @@ class OrderRecovery:
                 reason, may_pass = str(error), isinstance(error, Transient)
             else:
                 if isinstance(response, LostCalls):
-                    return response
+                    return cast("LostCalls", separate_message(response)[0])  # free text is dropped
                 reason, may_pass = response.reference if isinstance(response, Pending) else "invalid response", True
             if delay_s is None or not may_pass:
                 break

@@ -119,6 +119,22 @@ class StepRestored(TimelineEvent, frozen=True, kw_only=True):
         return f"{_format_job(self)} restored manually"
 
 
+class ServiceMessageReceived(TimelineEvent, frozen=True, kw_only=True):
+    """A service or a custom step answered this job's call with free text, such as an error message.
+
+    The text may contain personal data, so other events and the job's error have `[encrypted note]` in its place.
+    """
+
+    step: Step
+    part: int
+    ordinal: int
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"message in the response to {_format_job(self)}"
+
+
 class DelayEmailPrepared(TimelineEvent, frozen=True, kw_only=True):
     """The worker is about to send the delay email. Every attempt states these backordered `units` and this date."""
 
@@ -265,6 +281,7 @@ class RecoveryChecked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
 StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
 ProcessEvent = (
     StepEvent
+    | ServiceMessageReceived
     | DelayEmailPrepared
     | AttentionDismissed
     | CommentAdded
@@ -278,5 +295,5 @@ ProcessEvent = (
 )
 
 
-def _format_job(event: StepEvent) -> str:
+def _format_job(event: StepEvent | ServiceMessageReceived) -> str:
     return f"{event.step} {event.part}/{event.ordinal}" if event.part else f"{event.step} {event.ordinal}"

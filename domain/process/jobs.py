@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.personal import Note
 
 
 class Step(StrEnum):
@@ -75,6 +76,7 @@ class Job(NamedTuple):
 
     `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
     that died while holding the job. `failing_since` is the first failure that counts toward the retry deadline.
+    `message` is the encrypted free text of the response that is delivered with the job.
     """
 
     key: JobKey
@@ -83,6 +85,7 @@ class Job(NamedTuple):
     crashes: int = 0
     failing_since: datetime | None = None
     dependency: str = ""
+    message: Note = ""
 
 
 # --- records for inspecting the job queue, identical for every storage adapter ---

@@ -15,6 +15,7 @@ from orderwright.domain.custom_steps import state as step_state
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
+from orderwright.domain.personal import Note
 from orderwright.domain.process.events import (
     AttentionDismissed,
     CommentAdded,
@@ -25,6 +26,7 @@ from orderwright.domain.process.events import (
     ProcessEvent,
     RecoveryChecked,
     RecoveryRequested,
+    ServiceMessageReceived,
     ShopChangeDetected,
     StepDiscarded,
     StepEvent,
@@ -71,6 +73,8 @@ class Recovery(Struct, frozen=True, kw_only=True):
 class Process(Struct, frozen=True, kw_only=True):
     """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys.
 
+    `messages` holds the latest free text that each job's service sent.
+
     The other fields feed the needs-attention list: the error codes of rejected emails, the keys of dismissed items,
     the changes made in the shop, the refunds owed outside the gateway, and the minor units settled per debt.
     """
@@ -78,6 +82,7 @@ class Process(Struct, frozen=True, kw_only=True):
     done: frozenset[LocalJobKey] = frozenset()
     failed: Mapping[LocalJobKey, str] = field(default_factory=dict)
     discarded: frozenset[LocalJobKey] = frozenset()
+    messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)
     rejected_emails: tuple[str, ...] = ()
     dismissed: frozenset[str] = frozenset()
     shop_changes: tuple[ShopChangeDetected, ...] = ()
@@ -162,6 +167,8 @@ def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: P
             return replace(process, delay_email=event)
         case AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
+        case ServiceMessageReceived():
+            return replace(process, messages={**process.messages, (event.step, event.part, event.ordinal): event.note})
         case CommentAdded():
             return process
         case ShopChangeDetected():

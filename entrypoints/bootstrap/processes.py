@@ -271,6 +271,7 @@ def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
         heartbeat=heartbeat,
         telemetry=telemetry,
         prepare=gateways.prepare,
+        encrypt_note=gateways.encrypt_note,
         cooperative_services=cooperative_services,
         ceilings=fit_to_open_file_limit(ceilings),
         save_saturation=store.save_saturation,

@@ -2,10 +2,7 @@
 
 Business logic therefore handles personal data only in encrypted form.
 
-The service may quote personal data or the payment token in a response or error ("no such street: ..."). This module
-redacts the quoted data before Orderwright stores the response or error.
-
-This module also encrypts shipping label files for storage, and decrypts them when they are needed.
+This module also encrypts shipping label files and the data of custom steps, and decrypts them when they are needed.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -19,12 +16,10 @@ from msgspec.structs import replace
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
 from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, form_key
-from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, StoreUnavailable, Transient
+from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
-    MISSING_DATA,
     Answer,
     AssessRisk,
-    AuthorizePayment,
     BuyLabel,
     CallCustomStep,
     CustomStepResult,
@@ -33,18 +28,15 @@ from orderwright.domain.outside import (
     LostCall,
     LostCalls,
     NotifyCustomer,
-    PaymentDeclined,
     PickParcel,
     Refused,
     Request,
-    RiskVerdict,
     StepSubject,
 )
 from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
-from orderwright.infrastructure.encryption.redaction import redact_person, redact_token
 
 _PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer, CallCustomStep)
 
@@ -85,14 +77,7 @@ class DecryptingGateway:
     def call(
         self, request: Request, *, inquire_first: bool, act: bool = True, before_acting: Callable[[], object]
     ) -> Answer:
-        """Decrypt and send the request, then redact personal data from the response or error."""
-        if isinstance(request, AuthorizePayment):
-            redact = partial(redact_token, token=request.token)
-            with _redacting_errors(redact):
-                response = self._gateway.call(
-                    request, inquire_first=inquire_first, act=act, before_acting=before_acting
-                )
-            return replace(response, code=redact(response.code)) if isinstance(response, PaymentDeclined) else response
+        """Decrypt and send the request, then encrypt the files and step data in the response."""
         if not isinstance(request, _PERSONAL_REQUESTS):
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
             if isinstance(request, FindLostCalls) and isinstance(response, LostCalls) and response.calls:
@@ -107,20 +92,15 @@ class DecryptingGateway:
         request = replace(request, person=person)
         if isinstance(request, NotifyCustomer):
             request = self._with_label_and_link(request, encrypted.owner)
-        # A spam filter's reply may quote the link.
-        without_link: Callable[[str], str] = (
-            redact_tokens if self._links and isinstance(request, NotifyCustomer) else str
-        )
         send = partial(self._gateway.call, inquire_first=inquire_first, act=act, before_acting=before_acting)
-        with _redacting_errors(lambda text: redact_person(without_link(text), person)):
-            response = (
-                _send_linked_email(send, request)
-                if self._links and isinstance(request, NotifyCustomer)
-                else send(request)
-            )
-        if isinstance(response, Refused):
-            response = Refused(code=without_link(response.code))
+        response = (
+            _send_linked_email(send, request) if self._links and isinstance(request, NotifyCustomer) else send(request)
+        )
         return self._without_personal_data(response, request.key, encrypted.owner, person)
+
+    def encrypt_note(self, owner: str, message: str) -> Note:
+        """Encrypt a service's message. A spam filter's reply may quote the customer's link, which is never stored."""
+        return self._key_store.encrypt_note(owner, redact_tokens(message) if self._links else message)
 
     def _with_label_and_link(self, request: NotifyCustomer, owner: str) -> NotifyCustomer:
         label = run_blocking(lambda: self._read_label(request.label_key)) if request.label_key else request.label
@@ -135,13 +115,8 @@ class DecryptingGateway:
         raise Poison("the personal data of this order was erased")
 
     def _without_personal_data(self, response: Answer, key: str, owner: str, person: Person) -> Answer:
-        if isinstance(response, RiskVerdict) and response.reasons:
-            return replace(response, reasons=tuple(redact_person(reason, person) for reason in response.reasons))
-        if isinstance(response, Refused) and not response.code.startswith(MISSING_DATA):  # which quotes no service
-            return Refused(code=redact_person(response.code, person)[:500])
         if isinstance(response, CustomStepResult):
-            reason = response.reason and redact_person(response.reason, person)
-            return replace(response, reason=reason, data=self._encrypt_data(owner, str(response.data)))
+            return replace(response, data=self._encrypt_data(owner, str(response.data)))
         if isinstance(response, LabelBought):
             files = {form_key(key, number): form for number, form in enumerate(response.forms, 1)}
             for name, document in ({key: response.document, **files} if response.document else files).items():
@@ -164,7 +139,7 @@ class DecryptingGateway:
             return self._key_store.encrypt_note(owner, data)
 
     def _storable_calls(self, calls: Iterable[LostCall], encrypted: Sealed) -> tuple[LostCall, ...]:
-        """Treat each lost call's result like a response. An erased customer's label files and texts are dropped."""
+        """Treat each lost call's result like a response. An erased customer's label files are dropped."""
         person = run_blocking(lambda: self._decrypt(encrypted))
 
         def storable(call: LostCall) -> Answer:
@@ -172,7 +147,7 @@ class DecryptingGateway:
                 return self._without_personal_data(call.answer, call.key, encrypted.owner, person)
             if isinstance(call.answer, LabelBought):
                 return replace(call.answer, document=None, forms=())
-            return Refused(code="rejected") if isinstance(call.answer, Refused) else call.answer
+            return call.answer
 
         return tuple(replace(call, answer=storable(call)) for call in calls)
 
@@ -223,23 +198,6 @@ def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustome
     except Incident:
         digest = sha256(dict(request.facts)["status_url"].encode()).hexdigest()[:8]
         return send(replace(request, key=f"{request.key}:{digest}"))
-
-
-@contextmanager
-def _redacting_errors(redact: Callable[[str], str]) -> Iterator[None]:
-    """Redact an exception and the exceptions that its traceback shows. A custom adapter can raise any type."""
-    try:
-        yield
-    except Exception as error:
-        chain: list[BaseException] = []
-        link: BaseException | None = error
-        while link is not None and link not in chain:
-            chain.append(link)
-            link.args = tuple(redact(text) if isinstance(text, str) else text for text in link.args)
-            if isinstance(link, Transient | CommandRefused):
-                link.reason = redact(link.reason)
-            link = link.__cause__ or link.__context__
-        raise
 
 
 def _encrypted_person(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer | CallCustomStep) -> Sealed:

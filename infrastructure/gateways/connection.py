@@ -24,6 +24,7 @@ from typing import Any
 import httptools
 
 from orderwright.application.concurrency.greenlets import READABLE, WRITABLE, wait_until_ready
+from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.gateways.proxy import Proxy
 from orderwright.infrastructure.sockets.socket_deadline import Deadline
 
@@ -274,7 +275,7 @@ class _ResponseReader:
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             self.keep_alive = False
             if not self.complete:
-                raise InvalidResponse(f"invalid HTTP response: {error.__context__ or error}") from error
+                raise InvalidResponse(f"invalid HTTP response: {quote(str(error.__context__ or error))}") from error
 
     def response(self) -> HttpResponse:
         return HttpResponse(status=self._status, headers=self._headers, body=bytes(self._body))

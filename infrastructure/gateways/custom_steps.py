@@ -15,6 +15,7 @@ from orderwright.application.diagnostics.failpoints import reach
 from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.errors import Misconfigured, Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CallCustomStep, CustomStepResult, StepSubject
+from orderwright.domain.outside_text import quote
 from orderwright.domain.personal import Person, Sealed, require_decrypted
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpResponse
@@ -106,7 +107,10 @@ def _http_result(label: str, response: HttpResponse, *, undo: bool) -> StepResul
     text = _one_line(response.body[: 4 * MAX_REASON_LENGTH].decode(errors="replace"))
     if status == 422:
         return StepResult.refused(text or "status 422")
-    message, delay_s = f"{label} returned status {status}" + (f": {text}" if text else ""), retry_after_s(response)
+    message, delay_s = (
+        f"{label} returned status {status}" + (f": {quote(text)}" if text else ""),
+        retry_after_s(response),
+    )
     if status == 429:
         raise RateLimited(message, retry_after_s=delay_s)
     if status < 500 and status not in _RETRIED_CLIENT_ERRORS:
@@ -127,7 +131,7 @@ def _run_result(label: str, result: object) -> CustomStepResult:
 
 def _undo_result(label: str, result: object) -> CustomStepResult:
     if isinstance(result, StepResult) and result.outcome == "refused":
-        raise Poison(f"{label} was refused: {_one_line(str(result.reason))}")
+        raise Poison(f"{label} was refused: {quote(_one_line(str(result.reason)))}")
     return CustomStepResult(outcome="done")
 
 

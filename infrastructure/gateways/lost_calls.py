@@ -13,6 +13,7 @@ from typing import Protocol, TypeVar, runtime_checkable
 import structlog
 
 from orderwright.application.concurrency.greenlets import run_blocking
+from orderwright.application.engine.service_messages import separate_message
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall, LostCalls, Pending
@@ -378,7 +379,8 @@ def _guarded(providers: Providers, service: str, call: Callable[[], T]) -> T:
     try:
         return call() if service in providers.cooperative_services else run_blocking(call)
     except Transient as error:
-        raise _NotYet(f"the {service} service did not respond: {error.reason}", OUTAGE_RETRY_AFTER) from None
+        loggable, _ = separate_message(error)
+        raise _NotYet(f"the {service} service did not respond: {loggable}", OUTAGE_RETRY_AFTER) from None
 
 
 def _lost_call(key: str, answer: outside.Answer | None) -> LostCall | None:

@@ -11,6 +11,7 @@ from typing import NoReturn, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.outside_text import is_code, quote
 from orderwright.infrastructure.gateways.card_number_masking import CARD_NUMBER, mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.responses import Problem
@@ -73,7 +74,7 @@ def has_error_code(response: HttpResponse, status: int, error: str) -> bool:
 
 def _raise_for_status(response: HttpResponse) -> NoReturn:
     status, delay_s, problem = response.status, retry_after_s(response), _parse_problem(response)
-    message = f"status {status}" + (f": {problem.error}: {problem.message[:200]}" if problem else "")
+    message = f"status {status}" + (f": {_describe_problem(problem)}" if problem else "")
     if status == 429 or (status == 503 and delay_s is not None):
         raise RateLimited(message, retry_after_s=delay_s)
     if status in {401, 403, 407}:
@@ -83,6 +84,11 @@ def _raise_for_status(response: HttpResponse) -> NoReturn:
     if status in {400, 422} or (400 <= status < 500 and status != 408 and problem is not None):
         raise Poison(message)
     raise OutcomeUnknown(message, retry_after_s=delay_s)
+
+
+def _describe_problem(problem: Problem) -> str:
+    message = problem.message[:200]
+    return f"{problem.error}: {quote(message)}" if is_code(problem.error) else quote(f"{problem.error}: {message}")
 
 
 def _invalid_body_error(status: int, error: ValidationError) -> OutcomeUnknown | Incident:

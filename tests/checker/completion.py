@@ -18,7 +18,7 @@ ALLOWED_AFTER_CLOSE = {
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
-    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded"),
+    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *("CheckRequested", "ContentsConfirmed", "TrackingCorrected", "DeliveryWithdrawn", "ParcelUnpacked"),
 }
 _DELIVERY = {"Delivered", "Undelivered"}

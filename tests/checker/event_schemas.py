@@ -311,6 +311,7 @@ SHAPES |= {
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
     "CommentAdded": _DECIDED_2,
+    "ServiceMessageReceived": {**RUN, "note": "text or encrypted", "at": "timestamp"},
     "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
     "ShopChangeDetected": {
         "change": "nonblank",

@@ -542,6 +542,7 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
             "ParcelReported",
             "ShopConflictDetected",
             "CommentAdded",
+            "ServiceMessageReceived",
         }:
             continue
         if event.type in {"RecoveryRequested", "RecoveryChecked", "DelayEmailPrepared"} or "CustomStep" in event.type:

@@ -158,7 +158,7 @@ def test_a_failing_undo_keeps_only_the_order_open_until_it_is_skipped(shop):
     shop.replies["undo"] = [StepResult.refused("already engraved")]
     shop.submit()
     cancel(shop)
-    assert shop.dead_letters() == ["Poison: `undo` of the step erp was refused: already engraved"]
+    assert shop.dead_letters() == ["Poison: `undo` of the step erp was refused: \u2039already engraved\u203a"]
     assert (shop.closed("o1"), shop.amounts("voids"), shop.stock().available()) == (False, [4499], 3)
     shop.do(c.SkipStep("o1", name="erp", note="scrapped by hand"))
     assert (shop.closed("o1"), shop.is_idle()) == (True, True)

@@ -36,7 +36,7 @@ def test_step_data_is_encrypted_exported_and_erased(site):  # noqa: F811
         shop.world._outside = DecryptingGateway(gateways, make_key_store(store))
         shop.policy = Policy(has_custom_steps=True)
         shop.receive("cup")
-        worker = shop.worker()
+        worker = shop.worker(encrypt_note=shop.world._outside.encrypt_note)
         drive(shop, shop.is_idle, worker, wake_ready_jobs=True)
         site.erase("c1", code=3)  # the order is open, although it has no job
         site.run(f"""steps complete A export --data '{{"passport": "{SECRETS[1]}"}}'""")

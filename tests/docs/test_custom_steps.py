@@ -87,7 +87,7 @@ def test_the_erp_example_handles_success_errors_and_a_cancellation(pipeline, erp
 
     order = submit(pipeline, erp, "B", (422, b'{"error": "Ada Lovelace has no credit"}'))
     assert (order.status, order.steps[0].status) == ("authorized", "refused")
-    assert order.steps[0].reason == "(personal) has no credit"
+    assert order.steps[0].reason == "Ada Lovelace has no credit"
 
     erp.replies.append((204, b""))
     pipeline.client.execute(CancelOrder("B"))

@@ -27,6 +27,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.outside import Answer, Request
+from orderwright.domain.personal import NoteEncryptor
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import JobRow
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -111,6 +112,7 @@ class Shop(Generic[S, W]):
         grants: Grants | None = None,
         wakeups: WakeUpSource | None = None,
         heartbeat: HeartbeatPort | None = None,
+        encrypt_note: NoteEncryptor | None = None,
         **settings: Any,
     ) -> StepWorker:
         values: dict[str, Any] = {
@@ -130,6 +132,7 @@ class Shop(Generic[S, W]):
             grants=grants,
             wakeups=wakeups,
             heartbeat=heartbeat,
+            encrypt_note=encrypt_note,
         )
         self.workers.append(worker)
         return worker

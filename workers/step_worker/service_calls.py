@@ -22,10 +22,12 @@ from orderwright.application.breakers.worker_interfaces import AllClosed, Breake
 from orderwright.application.concurrency.greenlets import GreenletScheduler, run_blocking
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Call
+from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
-from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
+from orderwright.domain.errors import OrderwrightError, OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
+from orderwright.domain.personal import NoteEncryptor
 from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, dependency_of
 from orderwright.domain.process.jobs import Job, Step
 from orderwright.workers.step_worker.call_pools import (
@@ -75,6 +77,8 @@ class CallDispatcher:
     - `cooperative_services`: services whose adapters use greenlet-aware sockets and can share one thread.
     - `lease`: returns the current fencing token, or None. A call submitted under a different lease is not started,
       because another worker or an operator may have handled its job since.
+    - `encrypt_note`: encrypts the free text in a response. Without it, the text stays in the response, which is suitable
+      only for test data.
     """
 
     def __init__(  # noqa: PLR0913 - most arguments are optional
@@ -95,7 +99,9 @@ class CallDispatcher:
         telemetry: Telemetry = NO_TELEMETRY,
         lease: Callable[[], int | None] = lambda: 0,
         cooperative_services: frozenset[str] = frozenset(),
+        encrypt_note: NoteEncryptor | None = None,
     ) -> None:
+        self._encrypt_note = encrypt_note
         self._gateways = gateways
         self._deliver = deliver
         self._breakers = breakers or AllClosed()
@@ -268,7 +274,9 @@ class CallDispatcher:
         started_at = self._clock()
         response = self._telemetry.trace_call(call, lambda: self._call_service(queued))
         if caller.end() is not None:
-            self._report(dependency, call.run, response, self._clock() - started_at)
+            elapsed_s = self._clock() - started_at
+            job, response = self._encrypt_message(call, response)
+            self._report(dependency, job, response, elapsed_s)
             if (control := self._controls.get(dependency)) and (pause_s := control.pause_after(response)):
                 run_blocking(lambda: time.sleep(pause_s))
 
@@ -306,6 +314,21 @@ class CallDispatcher:
         except Exception as error:  # noqa: BLE001 - every failure of a call is classified by the retry policy
             return error
         return response
+
+    def _encrypt_message(self, call: Call, response: Answer | Exception) -> tuple[Job, Answer | Exception]:
+        """Move the response's free text into the job, encrypted, before anything stores or logs the response."""
+        if self._encrypt_note is None:
+            return call.run, response
+        response, message = separate_message(response)
+        if not message:
+            return call.run, response
+        try:
+            note = self._encrypt_note(call.customer, message)
+        except OrderwrightError:  # the result of the call must be recorded even without its text
+            return call.run._replace(
+                message="the message was lost, because the customer's key was unavailable"
+            ), response
+        return call.run._replace(message=note), response
 
     def _report(self, dependency: str, job: Job, response: Answer | Exception, elapsed_s: float) -> None:
         if control := self._controls.get(dependency):

@@ -26,6 +26,7 @@ from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
+from orderwright.domain.personal import NoteEncryptor
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
 from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
@@ -56,8 +57,8 @@ class ThreadDied(Exception):
 class StepWorker:
     """A worker that executes jobs until it is stopped and has drained.
 
-    `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services` and
-    `ceilings`, see `CallDispatcher`.
+    `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services`,
+    `ceilings` and `encrypt_note`, see `CallDispatcher`.
     """
 
     def __init__(  # noqa: PLR0913 - the keyword arguments are optional
@@ -76,6 +77,7 @@ class StepWorker:
         cooperative_services: frozenset[str] = frozenset(),
         ceilings: Mapping[str, int] | None = None,
         save_saturation: SaveSaturation = lambda _owner, _services: None,
+        encrypt_note: NoteEncryptor | None = None,
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
@@ -97,6 +99,7 @@ class StepWorker:
             telemetry=telemetry,
             lease=self.lease.current_epoch,
             cooperative_services=cooperative_services,
+            encrypt_note=encrypt_note,
         )
         deps = Dependencies(
             store=store,

@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable
+from orderwright.domain.outside_text import ExplainedRefusal, quote
 from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.easypost.client import Client, Rejected
 from orderwright.infrastructure.gateways.easypost.label_history import ShipmentLinker, units_in
@@ -242,4 +243,4 @@ def _refusal(error: Rejected) -> outside.Refused:
     """Convert a rejection. The text of an address error is dropped, because it may quote the address."""
     if error.code.startswith("ADDRESS."):
         return outside.Refused(code=error.code)
-    return outside.Refused(code=f"{outside.LABEL_UNAVAILABLE}{error.code}: {error.detail}")
+    return ExplainedRefusal(code=f"{outside.LABEL_UNAVAILABLE}{error.code}: {quote(error.detail)}")

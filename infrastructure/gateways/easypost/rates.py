@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Pending, Refused
+from orderwright.domain.outside_text import ExplainedRefusal, quote
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.easypost.client import flatten
 from orderwright.infrastructure.gateways.easypost.objects import Rate, Shipment
@@ -94,5 +95,5 @@ def _has_failed_carrier(shipment: Shipment, names: Sequence[str]) -> bool:
 
 
 def _refused(reason: str, shipment: Shipment) -> Refused:
-    errors = "".join(f"; {flatten([message.carrier, message.message])}" for message in shipment.messages[:3])
-    return Refused(code=f"{LABEL_UNAVAILABLE}{reason}{errors}")
+    errors = "; ".join(flatten([message.carrier, message.message]) for message in shipment.messages[:3])
+    return ExplainedRefusal(code=LABEL_UNAVAILABLE + reason + (f"; {quote(errors)}" if errors else ""))

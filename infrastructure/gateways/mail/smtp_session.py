@@ -17,6 +17,7 @@ from time import monotonic
 
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import Refused
+from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.gateways.connection import Endpoint, open_socket
 from orderwright.infrastructure.gateways.mail.message import Message
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
@@ -181,7 +182,7 @@ def raise_for_reply(reply: Reply) -> None:
     code, text = reply
     if 200 <= code < 400:
         return
-    message = f"the mail server replied {code} {text.decode(errors='replace')[:200]}"
+    message = f"the mail server replied {code} {quote(text.decode(errors='replace')[:200])}"
     if code == _CLOSING:
         raise RateLimited(message, retry_after_s=RETRY_DELAY_S)
     if (code, text[:5]) == _TOO_MANY_CONNECTIONS:

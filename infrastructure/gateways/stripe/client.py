@@ -13,6 +13,7 @@ from uuid import uuid4
 from pydantic import BaseModel
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.domain import outside_text
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
@@ -133,7 +134,7 @@ def _safe_to_retry() -> Iterator[None]:
 def require_success(response: M | Problem) -> M:
     """Return the object, or raise `Poison` if Stripe returned an error."""
     if isinstance(response, Problem):
-        raise Poison(f"Stripe rejected the request: {response.reason}: {response.message[:300]}")
+        raise Poison(f"Stripe rejected the request: {response.reason}: {outside_text.quote(response.message[:300])}")
     return response
 
 

@@ -10,6 +10,7 @@ from typing import NoReturn, TypeVar
 from pydantic import BaseModel, ValidationError
 
 from orderwright.domain.errors import Incident, OutcomeUnknown, RateLimited, Transient
+from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.response_classification import is_json, retry_after_s
 from orderwright.infrastructure.gateways.stripe.objects import ErrorResponse, Problem
@@ -51,7 +52,7 @@ def parse(response: HttpResponse, expected: type[M]) -> M | Problem:
 
 def _classify_error(response: HttpResponse) -> Problem:
     problem, status = _parse_error(response), response.status
-    message = _describe(response) + (f": {problem.reason}: {problem.message[:300]}" if problem else "")
+    message = _describe(response) + (f": {problem.reason}: {quote(problem.message[:300])}" if problem else "")
     if status in {401, 403}:
         raise KeyRefused(message)
     if status == 429:

@@ -10,7 +10,7 @@ from orderwright.domain.returns import ReturnEvent
 IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled", "ShopChangeDetected"),
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
-    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded"),
+    *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *(

@@ -18,6 +18,7 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
+from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.domain.id_encoding import encode_id
@@ -320,7 +321,8 @@ def test_an_email_gets_the_same_link_on_a_retry_and_no_log_gets_it(site, caplog)
     refusal = gateway.call(request, inquire_first=False, before_acting=lambda: None)
     logging.getLogger("waitress").warning("Client disconnected while serving %s", visitor.url)
     assert sent == [visitor.url] * 2
-    assert all(f"{URL}/(link)" in text for text in (str(failure.value), refusal.code, caplog.text))
+    stored = [gateway.encrypt_note("", separate_message(response)[1]) for response in (failure.value, refusal)]
+    assert all(f"{URL}/(link)" in text for text in (*stored, caplog.text))
 
 
 def test_an_email_whose_link_has_changed_is_sent_once_more(site, simulator):

@@ -49,7 +49,7 @@ def start(shop, make_router):
         )
         shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files(90))
         shop.handler = replace(shop.handler, key_store=shop.world.key_store)
-        shop.worker(policy=policy)
+        shop.worker(policy=policy, encrypt_note=shop.world._outside.encrypt_note)
         shop.receive()
         shop.place_lines("o1", CUPS)
         settle(shop)
@@ -107,7 +107,9 @@ def test_a_rejection_is_shown_without_personal_data(shop, account, start):
     street = shop.world.key_store.decrypt_person(example_personal_data("")).ship_to.street
     account.faults["buy"].append(error(422, "SHIPMENT.POSTAGE.FAILURE", f"No service to {street.upper()}"))
     start()
-    assert "SHIPMENT.POSTAGE.FAILURE: No service to (personal)" in problems(shop)
+    assert "SHIPMENT.POSTAGE.FAILURE: [encrypted note]" in problems(shop)
+    [note] = shop.view("o1").process.messages.values()
+    assert shop.world.key_store.decrypt_note(note) == f"No service to {street.upper()}"
 
 
 def test_a_voided_label_is_replaced_only_after_an_operator_releases_the_order(shop, account, start):

@@ -217,7 +217,7 @@ def test_bad_mailbox_is_not_retried(reply: str) -> None:
 
 
 def test_error_quotes_the_reply_without_the_customer_address() -> None:
-    with pytest.raises(Transient, match=r"554 not verified: \(customer\)$"):
+    with pytest.raises(Transient, match=r"554 \u2039not verified: \(customer\)\u203a$"):
         send_with_replies(email_request(), DATA="554 not verified: Ada@example.com")
 
 
@@ -290,7 +290,7 @@ def test_echoed_password_is_redacted() -> None:
     with echo_servers() as (_, port):
         url = f"smtp://{quote(USER)}@127.0.0.1:{port}"
         with closing(smtp_notifier(url, password=PASSWORD, sender=SENDER, threads=1, deadline_s=30)) as mail:
-            assert (mail.check() or "").endswith("535 what is AUTH PLAIN (the password)")
+            assert (mail.check() or "").endswith("535 \u2039what is AUTH PLAIN (the password)\u203a")
 
 
 def test_remote_server_without_starttls_is_rejected(client_tls: ssl.SSLContext) -> None:

@@ -1,0 +1,35 @@
+"""Mark text that an external service wrote, so that the worker can encrypt it with the customer's key.
+
+A service can repeat anything that it knows about the customer, in any spelling. An adapter therefore passes such text
+through `quote` when it builds an error or a rejection. Before anything is stored or logged, the worker replaces the
+text with `PLACEHOLDER`, and records it as the note of a `ServiceMessageReceived` event.
+"""
+
+import re
+
+from orderwright.domain.outside import Refused
+
+PLACEHOLDER = "[encrypted note]"
+_CODE = re.compile(r"[A-Za-z0-9_.-]{0,64}")
+_OPEN = "\N{SINGLE LEFT-POINTING ANGLE QUOTATION MARK}"
+_CLOSE = "\N{SINGLE RIGHT-POINTING ANGLE QUOTATION MARK}"
+
+
+class ExplainedRefusal(Refused, frozen=True, kw_only=True):
+    """A rejection whose `code` is a sentence by a built-in adapter. Any text of the service in it is quoted."""
+
+
+def is_code(text: str) -> bool:
+    """Return whether `text` is a code such as `insufficient_funds`. Programs decide on codes, so they stay readable."""
+    return _CODE.fullmatch(text) is not None
+
+
+def quote(text: str) -> str:
+    """Mark `text` as written by a service. Put it last in the message, because what follows is encrypted too."""
+    return text and f"{_OPEN}{text}{_CLOSE}"
+
+
+def split_quote(message: str) -> tuple[str, str]:
+    """Return the message with `PLACEHOLDER` in place of its quoted text, and that text."""
+    own, mark, quoted = message.partition(_OPEN)
+    return (own + PLACEHOLDER, quoted.removesuffix(_CLOSE)) if mark else (message, "")
