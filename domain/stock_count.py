@@ -18,6 +18,7 @@ LARGE_LOSS = 20
 LARGE_GAIN = 100
 LARGE_GAIN_FACTOR = 10
 LARGE_FIRST_STOCK = 10_000
+_Correction = StockTransferred | StockAdjusted
 
 
 class Comparison(Struct, frozen=True, kw_only=True):
@@ -90,9 +91,9 @@ def _without_transfer_corrections(recent: Iterable[tuple[StockEvent, datetime]])
 
 
 def _is_correction(first: StockEvent, second: StockEvent) -> bool:
-    match first, second:
-        case (StockTransferred(), StockTransferred() | StockAdjusted()) | (StockAdjusted(), StockTransferred()):
-            added, removed = sum(movements(first).values()), -sum(movements(second).values())
-            return first.at == second.at and added == removed > 0
-        case _:
-            return False
+    if not (isinstance(first, _Correction) and isinstance(second, _Correction)):
+        return False
+    has_transfer = StockTransferred in {type(first), type(second)}
+    added = sum(movements(first).values())
+    removed = -sum(movements(second).values())
+    return has_transfer and first.at == second.at and added == removed > 0
