@@ -21,6 +21,7 @@ class Checks:
     """The checks, bound to their adapters. `audit` and `full_scan` read every event and run only with `verify_all`."""
 
     verify_all: bool
+    simulated_services: Callable[[], Finding]
     services: Check
     etcd: Check
     database: Check
@@ -52,7 +53,10 @@ class Checks:
 def examine(checks: Checks) -> Iterator[Finding]:
     """Run the checks in dependency order, so that the first failure is the root cause."""
     yield installation.python()
-    yield from checks.services()
+    simulation = checks.simulated_services()
+    yield simulation
+    if simulation.state != "fail":  # otherwise, no process may connect to a live provider
+        yield from checks.services()
     cluster = list(_run_check("etcd", checks.etcd, "check ORDERWRIGHT_COORDINATION_URL"))
     yield from cluster
     has_quorum = not any(finding.state == "fail" and finding.check == coordination.CHECK for finding in cluster)

@@ -33,7 +33,6 @@ class ServiceProbe(Protocol):
     def gateway_services(self) -> Sequence[str]: ...
     def gateway_error(self) -> str | None: ...
     def check_services(self) -> Iterable[ServiceHealth]: ...
-    def simulated_services(self) -> SimulatedServices: ...
 
 
 def python() -> Finding:
@@ -44,10 +43,6 @@ def python() -> Finding:
 
 def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
     """Check that the external services are reachable and accept the configured credentials."""
-    simulation = simulated_services(health.simulated_services())
-    yield simulation
-    if simulation.state == "fail":
-        return  # no process connects to a live provider with these settings
     if health.gateway_services:
         yield _gateway(health, gateway_url)
     for service in health.check_services():

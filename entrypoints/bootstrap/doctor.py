@@ -46,6 +46,7 @@ def health_checks(
     embedded = settings.database_url is None
     return Checks(
         verify_all=verify_all,
+        simulated_services=lambda: installation.simulated_services(runtime.gateway.simulated_services()),
         services=lambda: installation.services(runtime.gateway, settings.gateway_url),
         etcd=lambda: etcd.examine(runtime.coordination.cluster()),
         database=lambda: installation.database(
