@@ -21,6 +21,7 @@ class Stall:
     orders: tuple[str, ...]
     why: str
     fix: str
+    is_command: bool
 
 
 def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:
@@ -29,8 +30,7 @@ def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> I
     Other checks miss a stall: allocation has no circuit breaker, and a claimed job is never reported as overdue.
     """
     if stalled := find_stall(diagnosis, live):
-        is_command = stalled.fix.startswith(("orderwright ", "SELECT "))
-        fix = f"run `{stalled.fix}`" if is_command else stalled.fix
+        fix = f"run `{stalled.fix}`" if stalled.is_command else stalled.fix
         yield Finding(check="planning", state="warn", why=stalled.why, fix=fix)
     else:
         yield Finding(check="planning", state="ok", why="stock allocation is not stalled")
@@ -42,6 +42,7 @@ def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -
     if backlog.waited_s <= STALL_AFTER_S or (backlog.planned_s is not None and backlog.planned_s <= STALL_AFTER_S):
         return None
     why, fix = "no worker has claimed any of these orders", "orderwright worker"
+    is_command = True
     if Step.ALLOCATE in live().paused:
         why, fix = "the allocate step is paused", "orderwright settings unset paused --reason ..."
     elif blocker := diagnosis.blocker():
@@ -51,7 +52,8 @@ def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -
     elif backlog.held:
         why = f"worker {backlog.holder} has claimed {backlog.held} of these orders and is not making progress"
         fix = f"check the log of {backlog.holder}, then restart it"
+        is_command = False
     summary = (
         f"stock allocation is stalled, with {backlog.orders} orders waiting for up to {backlog.waited_s:.0f} s: {why}"
     )
-    return Stall(orders=tuple(backlog.long), why=summary, fix=fix)
+    return Stall(orders=tuple(backlog.long), why=summary, fix=fix, is_command=is_command)

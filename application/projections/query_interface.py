@@ -6,6 +6,7 @@ from datetime import date, datetime
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 
 from orderwright.application.projections.order_summary import OrderSummary
+from orderwright.domain.process.actions import Action
 from orderwright.domain.process.promise_dates import Supplies
 
 T = TypeVar("T")
@@ -35,11 +36,24 @@ class OrderFilter:
     revenue_in: str | None = None
 
 
+class Problem(NamedTuple):
+    """The short form of a needs-attention item. `name` is that of a hold, or the dependency of a failed `step`."""
+
+    kind: str
+    tag: str
+    step: str
+    name: str
+
+
 class ListedOrder(NamedTuple):
     """An order and the reasons, if any, why it needs an operator."""
 
     summary: OrderSummary
-    stuck: Sequence[str]
+    problems: Sequence[Problem]
+
+    @property
+    def stuck(self) -> list[str]:
+        return [problem.tag for problem in self.problems]
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +109,9 @@ class OverdueRow(NamedTuple):
 class AttentionRow(NamedTuple):
     """A problem that needs an operator's attention.
 
-    For a job or an unknown SKU, `problem` is only a short phrase or the SKU, which the caller completes. For an
-    order that is not synchronized, `command` is only the shop's name. A rejected message and a delivery have no `order_id`.
+    Only the items of the `attention` read model and overdue deliveries are complete. The caller describes the others
+    from `subject`: an unknown SKU, a shop, the origin of a rejected message, or the dependency of a failed `step`. A
+    rejected message and a delivery have no `order_id`.
     """
 
     kind: str
@@ -106,9 +121,12 @@ class AttentionRow(NamedTuple):
     problem: str
     action: str
     command: str
-    amount: int | None
-    currency: str | None
-    dead_letter_id: int | None
+    amount: int | None = None
+    currency: str | None = None
+    dead_letter_id: int | None = None
+    step: str = ""
+    subject: str = ""
+    actions: tuple[Action, ...] = ()
 
 
 class PeriodTotal(NamedTuple):

@@ -12,13 +12,13 @@ from typing import NamedTuple
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.doctor.stalled_allocation import Stall
-from orderwright.application.engine.job_queue_repair import recovery_commands
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
-from orderwright.application.queries.display_formatting import describe_service
+from orderwright.application.queries.display_formatting import describe_service, describe_step
 from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.actions import Action, ActionName
 from orderwright.domain.process.order_problems import Kind, unknown_sku_item
 from orderwright.domain.values import Money
 
@@ -28,21 +28,22 @@ MAX_LAG_S = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttentionItem:
-    """A problem, the recommended action and its CLI command. For a circuit breaker, `key` is the service name.
+    """A problem, the next step in words and as actions, and the CLI command to start with.
 
-    `subject` is the unknown SKU, or the ID of the overdue delivery.
+    For a circuit breaker, `key` is the service name, and `detail` describes its state.
     """
 
     kind: Kind
     key: str
     problem: str
     action: str
+    actions: tuple[Action, ...]
     command: str
     since: datetime | None
     order_id: str | None = None
     amount: Money | None = None
     dead_letter_id: int | None = None
-    subject: str = ""
+    detail: str = ""
 
 
 class AttentionPage(NamedTuple):
@@ -95,16 +96,26 @@ class AttentionQuery:
         for breaker in self._tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
-            service = describe_service(name) if name.startswith(("step:", "shop:")) else f"the {name} service"
-            command = f"orderwright shops check {name.removeprefix('shop:')}" if name.startswith("shop:") else ""
-            action = f"Check {service}; the breaker closes automatically when it recovers."
+            kind, _, subject = name.partition(":")
+            service = describe_service(name) if subject else f"the {name} service"
+            advice = f"Check {service}; the breaker closes automatically when it recovers."
+            if breaker.forced:
+                advice = "Return the breaker to automatic control."
+                action = Action(ActionName.END_BREAKER_OVERRIDE, service=name)
+            elif kind == "shop":
+                action = Action(ActionName.CHECK_SHOP, service=subject)
+            else:
+                action = Action(ActionName.SHOW_BREAKER, service=name)
+            state = _describe(breaker, operator)
             yield AttentionItem(
                 kind=Kind.BREAKER,
                 key=name,
-                problem=f"The {name} breaker is {_describe(breaker, operator)}",
-                action="Return the breaker to automatic control." if breaker.forced else action,
-                command=f"orderwright breakers auto {name} --reason ..." if breaker.forced else command,
+                problem=f"The {name} breaker is {state}",
+                action=advice,
+                actions=(action,),
+                command=action.command,
                 since=breaker.since,
+                detail=state,
             )
 
 
@@ -119,41 +130,46 @@ def _describe(breaker: BreakerView, operator: str) -> str:
 
 
 def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
-    kind, problem, action, command = Kind(row.kind), row.problem, row.action, row.command
-    subject = ""
+    kind = Kind(row.kind)
+    problem, action, actions, command = row.problem, row.action, row.actions, row.command
+    dead_letter = row.dead_letter_id or 0
     if kind is Kind.DEAD_LETTER:
-        problem, action = f"Open {problem}", "Fix the cause and retry it, or discard it."
-        command = f"orderwright dlq show {row.dead_letter_id}"
+        job = describe_step(row.step, row.subject) if row.step else f"process a message from {row.subject}"
+        problem = f"Could not {job}"
+        action = "Fix the cause and retry it, or discard it."
+        actions = (Action(ActionName.SHOW_DEAD_LETTER, number=dead_letter),)
     elif kind is Kind.DISCARDED:
-        problem, action = f"Blocked by a discarded {problem}", "Restore the dead letter, or cancel the order."
-        command = recovery_commands(row.order_id)
+        problem = f"Could not {describe_step(row.step, row.subject)}, and the failure was discarded"
+        action = "Restore it, or cancel the order."
+        actions = (
+            Action(ActionName.RESTORE_DEAD_LETTER, number=dead_letter),
+            Action(ActionName.CANCEL_ORDER, row.order_id),
+        )
     elif kind is Kind.UNKNOWN_SKU:
-        item, subject = unknown_sku_item(row.order_id, row.problem), decode_id(row.problem)
-        problem, action, command = item.problem, item.action, item.command
+        item = unknown_sku_item(row.order_id, row.subject)
+        problem, action, actions = item.problem, item.action, item.actions
     elif kind is Kind.SHOP_SYNC:
-        action, command = (
-            "Fix the cause; the connector then tries again. If you ship the order by hand, deduct its stock.",
-            f"orderwright shops sync {command}",
+        action = (
+            "Fix the cause; the connector then tries again. If you ship the order by hand, first complete it in the "
+            "shop, so that it does not ship twice, and deduct its stock."
         )
-    elif kind is Kind.OVERDUE_DELIVERY:
-        subject = row.key.removeprefix("delivery-")
+        actions = (Action(ActionName.SYNC_SHOP, service=row.subject),)
     elif kind is Kind.STALLED and stall:
-        problem, action, command = (
-            f"Stock is not allocated: {stall.why}",
-            "Get stock allocation running again.",
-            stall.fix,
-        )
+        problem = f"Stock is not allocated: {stall.why}"
+        action = "Get stock allocation running again."
+        actions = (Action(ActionName.RUN_DOCTOR),)
+        command = stall.fix  # it can be an SQL statement or an instruction
     return AttentionItem(
         kind=kind,
         key=row.key,
         problem=problem,
         action=action,
-        command=command,
+        actions=actions,
+        command=command or actions[0].command,
         since=row.since,
         order_id=decode_id(row.order_id) or None,
         amount=None if row.amount is None else Money(amount=row.amount, currency=row.currency or ""),
         dead_letter_id=row.dead_letter_id,
-        subject=subject,
     )
 
 

@@ -62,9 +62,8 @@ def run_checks(query: AttentionQuery) -> Iterator[Finding]:
                 yield Finding(check=check.check_id, state="ok", why=check.ok_message)
         elif kind is Kind.BREAKER:
             for item in items:
-                reason = item.problem.removeprefix(f"The {item.key} breaker is ")
-                fix = f"{item.action} Run: {item.command}" if item.command else item.action
-                yield Finding(check=f"breaker {item.key}", state=check.severity, why=reason, fix=fix)
+                fix = f"{item.action} Run: {item.command}"
+                yield Finding(check=f"breaker {item.key}", state=check.severity, why=item.detail, fix=fix)
         elif kind is Kind.DEAD_LETTER:
             yield Finding(
                 check=check.check_id,

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from orderwright.domain.money_formatting import format_money as money
+from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.domain.values import Money
 
@@ -24,6 +25,14 @@ def describe_service(dependency: str) -> str:
     kind, _, name = dependency.partition(":")
     named = {"step": f"the custom step {name}", "shop": f"the shop {name}"}
     return named.get(kind) or SERVICES.get(dependency, dependency)
+
+
+def describe_step(step: str, dependency: str) -> str:
+    """Return a verb phrase for a job. The dependency of a custom step's job names that step."""
+    kind, _, name = dependency.partition(":")
+    if kind == "step":
+        return f"{'undo' if step == Step.UNDO else 'run'} the step {name}"
+    return STEPS.get(step, f"run the job {step}")
 
 
 def format_duration(seconds: float | None) -> str:

@@ -6,7 +6,13 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
 from orderwright.application.breakers.model import State
-from orderwright.application.queries.display_formatting import STEPS, counted, describe_service, format_duration, spaced
+from orderwright.application.queries.display_formatting import (
+    counted,
+    describe_service,
+    describe_step,
+    format_duration,
+    spaced,
+)
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps.progress import tasks
@@ -47,6 +53,8 @@ class BlockingReason:
     at: datetime | None = None
     worker: str = ""
     """The process that runs the current job."""
+    for_staff: str = ""
+    """The message without the runbook's technical terms, if it has any. The dashboard shows this one."""
 
 
 def describe_status(  # noqa: PLR0913 - the extra arguments are optional
@@ -150,8 +158,10 @@ def _stuck(
     order: OrderState, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
 ) -> BlockingReason | None:
     if dead := next((job for job in jobs if job.state == "dead"), None):
-        message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
-        return BlockingReason("stuck", message, dead.last_error or "")
+        start = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review"
+        return BlockingReason(
+            "stuck", f"{start} the dead letter.", dead.last_error or "", for_staff=f"{start} the failure."
+        )
     if unpaid:
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:
@@ -179,9 +189,9 @@ def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
     for job in jobs:
         if job.state == "running":
             attempt = f" (attempt {job.attempts})" if job.attempts > 1 else ""
-            return BlockingReason(
-                "moves", f"In progress: a worker is trying to {_step(job)}{attempt}.", _last_error(job), worker=worker
-            )
+            doing = f"trying to {_step(job)}{attempt}."
+            message = f"In progress: a worker is {doing}"
+            return BlockingReason("moves", message, _last_error(job), worker=worker, for_staff=f"In progress: {doing}")
     return None
 
 
@@ -208,15 +218,13 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
         return None
     job = min(due, key=lambda job: job.due_at)
     waited = now - job.due_at
+    step, attempts = _step(job), _attempts_suffix(job)
     if waited > OVERDUE_AFTER:
-        message = (
-            f"Waiting for {format_duration(waited.total_seconds())} to {_step(job)}: "
-            f"no worker has claimed the job.{_attempts_suffix(job)}"
-        )
-        return BlockingReason("waits", message, _last_error(job))
-    return BlockingReason(
-        "moves", f"Queued: the next free worker will {_step(job)}.{_attempts_suffix(job)}", _last_error(job)
-    )
+        start = f"Waiting for {format_duration(waited.total_seconds())} to {step}:"
+        message = f"{start} no worker has claimed the job.{attempts}"
+        return BlockingReason("waits", message, _last_error(job), for_staff=f"{start} processing is delayed.{attempts}")
+    message = f"Queued: the next free worker will {step}.{attempts}"
+    return BlockingReason("moves", message, _last_error(job), for_staff=f"Next step: {step}.{attempts}")
 
 
 def _waiting(
@@ -256,14 +264,13 @@ def _waiting(
 def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:
     """Describe a closed order. It has goods in transit if an operator accepted cancelled goods after it closed."""
     if any(parcel["state"] == "handed_over" for parcel in parcels):
-        message = f"The goods are in transit. A worker corrects the outcome ({spaced(outcome)}) on delivery."
+        message = f"The goods are in transit. Orderwright corrects the outcome ({spaced(outcome)}) on delivery."
         return BlockingReason("waits", message)
     return BlockingReason("ended", f"Finished ({describe_outcome(outcome, parcels)}): no further steps.")
 
 
 def _step(job: JobRow) -> str:
-    kind, _, name = job.dependency.partition(":")
-    return STEPS[job.key.step].replace("a custom step", f"the step {name}") if kind == "step" else STEPS[job.key.step]
+    return describe_step(job.key.step, job.dependency)
 
 
 def _attempts_suffix(job: JobRow) -> str:

@@ -1,11 +1,11 @@
 """Decide when an incoming delivery is overdue, and describe it for the needs-attention list."""
 
-import shlex
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
 
 from orderwright.application.projections.query_interface import AttentionRow, DeliveryRow, OverdueRow, ReadModels
 from orderwright.application.time_input import start_of_day
+from orderwright.domain.process.actions import Action, ActionName
 from orderwright.domain.process.order_problems import Kind
 
 MAX_TRANSIT = timedelta(days=14)
@@ -35,8 +35,11 @@ class OverdueDeliveries:
             since, cause = start_of_day(row.expected_on + timedelta(days=1), self.zone), f"was due on {row.expected_on}"
         else:
             since, cause = row.announced_at + MAX_TRANSIT, f"left more than {MAX_TRANSIT.days} days ago"
-        option = f"--delivery {shlex.quote(row.delivery)}"
-        how, counted = (" with --lost or --returned", " as lost") if row.is_transfer else ("", "")
+        cancellations = [ActionName.CANCEL_DELIVERY]
+        if row.is_transfer:
+            cancellations = [ActionName.CANCEL_LOST_TRANSFER, ActionName.CANCEL_RETURNED_TRANSFER]
+        names = (ActionName.SHOW_DELIVERY, ActionName.RECEIVE_DELIVERY, ActionName.MOVE_DELIVERY, *cancellations)
+        actions = tuple(Action(name, delivery=row.delivery) for name in names)
         return AttentionRow(
             kind=Kind.OVERDUE_DELIVERY,
             order_id="",
@@ -44,11 +47,8 @@ class OverdueDeliveries:
             since=since,
             problem=f"{'Transfer' if row.is_transfer else 'Delivery'} {row.delivery} {cause}, and {row.units} unit(s) "
             f"of {row.skus} SKU(s) have not arrived at {', '.join(row.warehouses)}",
-            action=f"Receive it, move its date (orderwright stock expect {option} --date DATE), or cancel it "
-            f"(orderwright stock cancel-incoming {option}{how}). If a count already included its units, cancel "
-            f"it{counted}.",
-            command=f"orderwright stock incoming {option}",
-            amount=None,
-            currency=None,
-            dead_letter_id=None,
+            action="Receive it, move its date, or cancel it. If a count already included its units, cancel "
+            f"it{' as lost' if row.is_transfer else ''}.",
+            command=actions[0].command,
+            actions=actions,
         )

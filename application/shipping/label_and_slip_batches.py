@@ -168,7 +168,8 @@ class PrintBatchBuilder:
                     require_parcel(view, number)
                     found[order_id, number] = _Parcel(order_id, number, view, events)
             except CommandRefused as error:
-                skipped.append(SkippedParcel(order_id, requested_number, str(error).removeprefix("parcel: ")))
+                reason = error.reason if error.field == "parcel" else str(error)
+                skipped.append(SkippedParcel(order_id, requested_number, reason))
         check_batch_size(len(found))
         return list(found.values()), skipped, has_more
 

@@ -35,7 +35,7 @@ def error_message(error: BaseException) -> str:  # noqa: PLR0911 - one case per 
     if isinstance(error, StoreUnavailable):
         return f"{error.reason}; see `orderwright doctor`"
     if isinstance(error, CommandRefused) and error.field == "correct":
-        return error.reason.replace("a correction", "a correction (--correct)")
+        return f"{error.reason}; --correct makes a correction"
     if isinstance(error, CommandRefused) and error.field == "earlier_refunds":
         return f"--earlier-refunds: {error.reason}"
     if isinstance(error, OSError):

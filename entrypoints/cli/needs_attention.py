@@ -95,16 +95,28 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
         "problem": item.problem,
         "action": item.action,
         "command": item.command,
+        "actions": [
+            {"name": action.name.value, "when": action.when and action.when.value, "command": action.command}
+            for action in item.actions
+        ],
     }
 
 
 def print_items(rows: list[dict[str, Any]]) -> None:
-    """Print each item on several lines, because a table would truncate its command."""
+    """Print each item on several lines, because a table would truncate its commands."""
     from orderwright.application.diagnostics.logs import printable
     from orderwright.domain.event_summary_formatting import format_time
 
     for row in rows:
         since = f"since {format_time(row['since'])}" if row.get("since") else ""
         title = "  ".join(filter(None, [row.get("order_id"), row["item"], since]))
-        lines = filter(None, [title, f"{row['problem']}. {row['action']}", row["command"]])
+        lines = [title, f"{row['problem']}. {row['action']}", *command_lines(row)]
         print("\n  ".join(map(printable, lines)))
+
+
+def command_lines(row: dict[str, Any]) -> list[str]:
+    """Return the commands of an item's row, the recommended one first. A shell comment gives a command's condition."""
+    from orderwright.domain.process.actions import Condition
+
+    conditions = {row["command"]: None} | {action["command"]: action["when"] for action in row["actions"]}
+    return [f"{line}  # if {Condition(when).clause}" if when else line for line, when in conditions.items()]

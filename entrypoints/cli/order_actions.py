@@ -15,6 +15,7 @@ from orderwright.domain.process.jobs import JobKey
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
+from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import OrderId, app
@@ -153,7 +154,7 @@ def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, b
     cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in total)
     cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")
     for item in money_owed(loaded.view):
-        cli.echo(f"{item.problem}. {item.action}\n{item.command}")
+        cli.echo("\n".join([f"{item.problem}. {item.action}", *command_lines(item_row(item))]))
     return 0
 
 
@@ -203,7 +204,7 @@ def release(  # noqa: PLR0913 - one parameter per option
     order_id: OrderId,
     reason: Annotated[
         HoldReason | None,
-        typer.Option(help="release only the unnamed hold with this reason (default: one of each reason)"),
+        typer.Option(help="release only the unnamed holds with this reason (default: all reasons)"),
     ] = None,
     name: Annotated[str | None, typer.Option(help="release the hold with this name")] = None,
     note: Note = "",

@@ -206,7 +206,7 @@ def test_the_status_of_a_cancelled_order_says_that_charged_goods_are_in_transit(
         return describe_status(summary(sent_anyway), sent_anyway.store.runs(), {}, now=sent_anyway.store.now()).message
 
     sent_anyway.do(c.CollectPayment("o1"))
-    assert status() == "The goods are in transit. A worker corrects the outcome (cancelled) on delivery."
+    assert status() == "The goods are in transit. Orderwright corrects the outcome (cancelled) on delivery."
     sent_anyway.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
     assert status() == "Finished (delivered): no further steps."
 
@@ -219,7 +219,7 @@ def test_the_cli_names_the_option_for_a_correction(shop, report):
     shop.ship()
     with pytest.raises(CommandRefused) as refusal:
         shop.do(report)
-    assert re.match(r"parcel 1 is already .* as a correction \(--correct\)", error_message(refusal.value))
+    assert re.match(r"parcel 1 is already .* as a correction.*; --correct", error_message(refusal.value))
 
 
 def test_the_cli_does_not_advise_charging_for_a_duplicate_shipment(shop):

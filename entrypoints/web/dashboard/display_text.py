@@ -3,15 +3,18 @@
 import re
 from collections.abc import Mapping
 
+from orderwright.application.projections.query_interface import Problem
 from orderwright.application.queries.display_formatting import (
     SERVICES,
     STEPS,
     describe_service,
+    describe_step,
     format_duration,
     spaced,
 )
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.job_descriptions import describe_job
+from orderwright.domain.process.order_problems import Kind
 from orderwright.domain.process.ordinals import Template, parse_email
 
 __all__ = [
@@ -21,7 +24,6 @@ __all__ = [
     "FULFILLMENTS",
     "NAVIGATION",
     "PAYMENTS",
-    "RETURN_ACTIONS",
     "RETURN_TONES",
     "SERVICES",
     "STAGES",
@@ -35,8 +37,9 @@ __all__ = [
     "describe_service",
     "email_description",
     "format_duration",
+    "kind_label",
+    "problem_tag",
     "sentence",
-    "shop_words",
     "spaced",
     "status",
 ]
@@ -114,12 +117,6 @@ RETURN_TONES: Mapping[str, str] = {
     "settled": "success",
 }
 EDIT_TONES: Mapping[str, str] = {"pending": "warning", "applied": "success", "refused": "danger"}
-RETURN_ACTIONS: Mapping[str, Mapping[str, str]] = {
-    "requested": {"approve_return": "Approve", "reject_return": "Reject"},
-    "received": {"settle_return": "Settle"},
-    "label": {"buy_return_label": "Buy label"},
-}
-"""Button titles by route name, for each problem in the key of a needs-attention item, such as `return-1-received`."""
 STEP_POINTS: Mapping[str, str] = {
     "authorize": "the payment authorization",
     "allocate": "stock allocation",
@@ -202,18 +199,7 @@ _EVENTS = {
     "StepDiscarded": "Failure discarded",
     "StepRestored": "Failure reopened",
 }
-_FAILED_JOB = re.compile(r"(?:Open |Blocked by a discarded )?dead letter of (?P<step>\w+)(?: step (?P<name>.+))?")
-_SHOP_WORDS = {
-    "Dead letter": "Failed step",
-    "Discarded dead letter": "Discarded failure",
-    "Open dead letter from ": "Could not process a message from ",
-    "the dead letter": "the failure",
-    "Circuit breaker": "Service paused",
-    "Queued: the next free worker will ": "Next step: ",
-    "In progress: a worker is trying to ": "In progress: trying to ",
-    "no worker has claimed the job": "processing is delayed",
-    "A worker corrects the outcome": "Orderwright corrects the outcome",
-}
+_KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service paused"}
 
 
 def status(name: str) -> str:
@@ -221,15 +207,16 @@ def status(name: str) -> str:
     return _STATUSES.get(name) or spaced(name).lower()
 
 
-def shop_words(text: str) -> str:
-    """Reword a status or a problem for shop staff. The CLI and the API keep the technical terms of the runbook."""
-    if (job := _FAILED_JOB.fullmatch(text)) and job["step"] in STEPS:
-        step = STEPS[job["step"]]
-        step = step.replace("a custom step", f"the step {job['name']}") if job["name"] else step
-        return f"could not {step}" + (", and the failure was discarded" if text.startswith("Blocked") else "")
-    for technical, plain in _SHOP_WORDS.items():
-        text = text.replace(technical, plain)
-    return text
+def kind_label(kind: Kind) -> str:
+    """Return the name of a kind of problem for shop staff. The CLI keeps the technical terms of the runbook."""
+    return _KINDS.get(kind, kind.label)
+
+
+def problem_tag(problem: Problem) -> str:
+    """Return the short form of a problem for the order list."""
+    if problem.step:
+        return f"could not {describe_step(problem.step, problem.name)}"
+    return f"hold: {status(problem.name)}" if problem.kind == Kind.HOLD and problem.name else spaced(problem.tag)
 
 
 def email_description(part: int, ordinal: int) -> str:

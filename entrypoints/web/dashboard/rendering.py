@@ -18,6 +18,7 @@ from markupsafe import Markup
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.entrypoints.web.dashboard import display_text
+from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 
 
 def time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = False) -> Markup:
@@ -58,5 +59,5 @@ def environment(zone: tzinfo) -> Environment:
         "as_json": as_json,
         "money": format_money,
     }
-    env.globals |= {"labels": display_text, "version": version, "new_form_id": lambda: uuid4().hex}
+    env.globals |= {"labels": display_text, "buttons": buttons, "version": version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -3,6 +3,8 @@
 from collections import defaultdict
 from collections.abc import Sequence
 
+from msgspec import to_builtins
+
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
 from orderwright.application.projections.order_problems import ROUTINE_BY_CONTENT, dated_items, is_routine
@@ -29,7 +31,8 @@ class Attention(Projection):
     items = Table(
         "attention_items_v1",
         dict.fromkeys(["order_id", "key", "kind", "tag", "problem", "action", "command"], "text")
-        | {"amount": "bigint", "currency": "text", "since": "timestamptz", "placed_position": "bigint"},
+        | {"amount": "bigint", "currency": "text", "since": "timestamptz", "placed_position": "bigint"}
+        | {"actions": "jsonb"},
         key=["order_id", "key"],
     )
 
@@ -58,7 +61,7 @@ class Attention(Projection):
             for item, since in dated_items(order_id, history):
                 texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
                 amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
-                rows.append((order_id, *texts, *amount, since, history[0].position))
+                rows.append((order_id, *texts, *amount, since, history[0].position, to_builtins(item.actions)))
         store.execute(_SQL["clear"], arguments, prepare=False)
         if rows:
             store.insert(self.items, rows)

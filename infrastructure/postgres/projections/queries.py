@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any
 
+from msgspec import convert
 from psycopg.sql import SQL
 
 from orderwright.application.projections import order_timeline
@@ -23,10 +24,12 @@ from orderwright.application.projections.query_interface import (
     OrderFilter,
     OverdueRow,
     PeriodTotal,
+    Problem,
     Rate,
     StockRow,
     Total,
 )
+from orderwright.domain.process.actions import Action
 from orderwright.domain.process.promise_dates import Arrival, Place, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
@@ -76,7 +79,7 @@ class ReadModelQueries:
                 rows = connection.execute(statement, arguments, binary=True, prepare=False).fetchall()
                 if len(rows) == limit:
                     break
-        return [ListedOrder(OrderSummary(*row[:-1]), row[-1]) for row in rows]
+        return [ListedOrder(OrderSummary(*row[:-1]), [Problem(*item) for item in row[-1]]) for row in rows]
 
     def search(self, number: str | None, tracking: Sequence[str], *, limit: int) -> list[tuple[str, str]]:
         """Return (order ID, matched tracking number or "") for each matching event, newest first.
@@ -106,7 +109,7 @@ class ReadModelQueries:
         """Return needs-attention items, newest first. `after` is the previous page's last (since, order ID, key)."""
         since, order, key = after or (None, "", "")
         rows = self._attention_rows("page", kind=kind, limit=limit, since=since, order=order, key=key, stalled=stalled)
-        return [AttentionRow(*row) for row in rows]
+        return [AttentionRow._make([*row, convert(actions, tuple[Action, ...])]) for *row, actions in rows]
 
     def attention_counts(self, *, stalled: bool) -> dict[str, int]:
         """Return the number of needs-attention items by kind."""

@@ -19,21 +19,22 @@ DELETE FROM attention_items_v1 WHERE order_id = ANY (%(orders)b::text[])
 -- name: job_items
 SELECT 'dead_letter' AS kind, d.order_id, 'dead-letter-' || d.id AS key, d.died_at AS since,
     'dead letter of ' || d.step || coalesce(' step ' || substring(r.dependency FROM '^step:(.*)'), '') AS tag,
-    d.id AS dead_letter
+    d.id AS dead_letter, d.step, coalesce(r.dependency, '') AS subject
 FROM dead_letters d LEFT JOIN step_runs r USING (order_id, step, part, ordinal)
 WHERE d.state = 'open' AND d.kind = 'run'
 UNION ALL
-SELECT 'dead_letter', '', 'dead-letter-' || d.id, d.died_at, 'dead letter from ' || d.origin, d.id
+SELECT 'dead_letter', '', 'dead-letter-' || d.id, d.died_at, 'dead letter from ' || d.origin, d.id, '', d.origin
 FROM dead_letters d WHERE d.state = 'open' AND d.kind = 'message'
 UNION ALL
 SELECT 'discarded', d.order_id, 'dead-letter-' || d.id, d.died_at,
-    'dead letter of ' || d.step || coalesce(' step ' || substring(r.dependency FROM '^step:(.*)'), ''), d.id
+    'dead letter of ' || d.step || coalesce(' step ' || substring(r.dependency FROM '^step:(.*)'), ''), d.id,
+    d.step, r.dependency
 FROM dead_letters d JOIN step_runs r USING (order_id, step, part, ordinal)
 WHERE d.state = 'discarded' AND d.kind = 'run' AND r.state = 'dead' AND d.step NOT IN ('notify', 'refund')
   AND NOT (d.step = 'deliver' AND r.ordinal > 1)
   AND (SELECT bool_and(e.type <> 'OrderClosed') FROM events e WHERE e.stream = 'order-' || d.order_id)
 UNION ALL
-SELECT 'stalled', r.order_id, 'plan-' || r.ordinal, r.due_at, 'not planned', NULL
+SELECT 'stalled', r.order_id, 'plan-' || r.ordinal, r.due_at, 'not planned', NULL, '', ''
 FROM step_runs r
 WHERE %(stalled)s AND r.state <> 'dead' AND r.step = 'allocate' AND r.due_at <= now() - interval '1 min'
 
@@ -65,17 +66,19 @@ WHERE d.expected_on < %(today)s OR (d.expected_on IS NULL AND d.announced_at < %
 GROUP BY d.delivery
 
 -- name: page
-(SELECT i.kind, i.order_id, i.key, i.since, i.problem, i.action, i.command, i.amount, i.currency, NULL::bigint
+(SELECT i.kind, i.order_id, i.key, i.since, i.problem, i.action, i.command, i.amount, i.currency, NULL::bigint,
+    '', '', i.actions
 FROM attention_items_v1 i {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.tag, '', '', NULL, NULL, i.dead_letter
+(SELECT i.kind, i.order_id, i.key, i.since, i.tag, '', '', NULL, NULL, i.dead_letter, i.step, i.subject, '[]'
 FROM ({job_items}) AS i {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.sku, '', '', NULL, NULL, NULL
+(SELECT i.kind, i.order_id, i.key, i.since, '', '', '', NULL, NULL, NULL, '', i.sku, '[]'
 FROM (SELECT u.*, s.placed_at AS since FROM ({unknown_skus}) AS u JOIN order_summary_v1 s USING (order_id)) AS i
 {one_page})
 UNION ALL
-(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', i.shop, NULL, NULL, NULL FROM ({shop_items}) AS i {one_page})
+(SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, '', i.shop, '[]'
+FROM ({shop_items}) AS i {one_page})
 ORDER BY since DESC, order_id DESC, key DESC LIMIT %(limit)s
 
 -- name: one_page

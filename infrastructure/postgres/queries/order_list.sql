@@ -8,10 +8,12 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
         s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
-    ARRAY(SELECT i.tag FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
-        || ARRAY(SELECT i.tag FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
+    ARRAY(SELECT ARRAY[i.kind, i.tag, '', coalesce(jsonb_path_query_array(i.actions, '$[*].hold') ->> 0, '')]
+        FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
+        || ARRAY(SELECT ARRAY[i.kind, i.tag, i.step, i.subject]
+            FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
         || CASE WHEN s.units_backordered > 0 AND s.order_id IN (SELECT order_id FROM unknown_skus)
-            THEN ARRAY['unknown SKU'] END
+            THEN ARRAY[['unknown_sku', 'unknown SKU', '', '']] END
 FROM (
     SELECT f.placed_position FROM (
         {ways}

@@ -1,6 +1,5 @@
 """The needs-attention items that come from the stock read model: unknown SKUs and overdue deliveries."""
 
-import re
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
@@ -73,6 +72,10 @@ def expect(operator, delivery, day, *skus):
         operator.shop.handler.execute(c.ExpectStock("north", sku, 5, delivery=delivery, date=day), actor="test")
 
 
+def command_of(item, name):
+    return next(action.command for action in item.actions if action.name == name)
+
+
 def test_each_overdue_delivery_is_one_warning_until_its_advice_is_followed(operator):
     for delivery in ("a,1", "b 2", "c"):
         expect(operator, delivery, TODAY - timedelta(days=1), "cup", "pot")
@@ -90,10 +93,10 @@ def test_each_overdue_delivery_is_one_warning_until_its_advice_is_followed(opera
     assert ([page.items[0] for page in pages], pages[-1].next) == (items, None)
     assert query.page(limit=1, after=f"{cancelled.since:%Y%m%dT%H%M%SZ},delivery-a,2,").items == [cancelled]
 
-    operator.run(re.findall(r"\((orderwright.*?)\)", moved.action)[0].replace("DATE", str(TODAY + timedelta(days=1))))
-    operator.run(re.findall(r"\((orderwright.*?)\)", cancelled.action)[1])
+    operator.run(command_of(moved, "move_delivery").replace("DATE", str(TODAY + timedelta(days=1))))
+    operator.run(command_of(cancelled, "cancel_delivery"))
     operator.shop.handler.execute(c.ReceiveDelivery("c", [("north", "cup", 5), ("north", "pot", 5)]), actor="test")
-    assert (received.subject, operator.items()) == ("c", [hold])
+    assert (received.actions[0].delivery, operator.items()) == ("c", [hold])
 
 
 def test_a_date_passes_in_the_shops_time_zone_and_an_undated_transfer_after_two_weeks(operator):

@@ -180,7 +180,7 @@ def test_a_listed_hold_does_not_repeat_its_badge(shop: PostgresShop, database: s
     shop.place("o1")
     admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
     catch_up(database)
-    assert "o1 on hold (incorrect address)" in admin.page("/attention").text
+    assert "o1 On hold (incorrect address)" in admin.page("/attention").text
 
 
 def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, database: str, admin: Browser) -> None:
