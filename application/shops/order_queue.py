@@ -12,6 +12,7 @@ from functools import partial
 
 import structlog
 
+from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.leases.manager import Lease
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
@@ -32,6 +33,7 @@ from orderwright.domain.errors import (
     Unavailable,
 )
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside_text import split_quote
 
 log = structlog.get_logger()
 
@@ -143,12 +145,15 @@ class OrderQueue:
         return ""
 
     def _failed(self, row: ShopOrderRow, error: Exception, *, is_alone: bool) -> Outcome:
-        if not isinstance(error, OrderwrightError):
-            log.error("cannot synchronize an order", shop=self.name, shop_order_id=row.shop_order_id, exc_info=error)
-        label, reason = (
-            decode_id(row.order_id) or row.shop_order_id,
-            str(error) if isinstance(error, OrderwrightError) else type(error).__name__,
-        )
+        if isinstance(error, OrderwrightError):
+            reason, message = split_quote(str(error))
+        else:
+            reason, message = type(error).__name__, ""
+            loggable, _ = separate_message(error)
+            log.error("cannot synchronize an order", shop=self.name, shop_order_id=row.shop_order_id, exc_info=loggable)
+        label = decode_id(row.order_id) or row.shop_order_id
+        if message and row.order_id and reason not in row.problem:  # not again for each retry
+            self.orders.comment(label, f"The shop {self.name} replied: {message}")
         failures = row.failures + 1
         is_lasting = failures >= FAILURES_BEFORE_PROBLEM or (is_alone and not isinstance(error, Transient))
         problem = f"Order {label} of the shop {self.name} is not synchronized: {reason}"

@@ -2,9 +2,11 @@
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, timedelta
 
+from orderwright.application.commands.add_comment import AddComment
 from orderwright.application.commands.command import CommandContext
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.batches import batches
@@ -84,6 +86,11 @@ class ShopOrders:
             else:
                 new.append((row, order, result))
         yield from self._import(new)
+
+    def comment(self, order_id: str, text: str) -> None:
+        """Store the shop's own words about an order, encrypted with the customer's key."""
+        with suppress(CommandRefused):  # the customer was erased
+            self._handler.execute(AddComment(order_id, note=text), actor=self._actor, dry_run=self._intake is None)
 
     def update(
         self, row: ShopOrderRow, order: OrderSnapshot | None, *, written: int = 0, incident: str = ""

@@ -53,6 +53,23 @@ def test_a_report_without_a_reply_is_repeated_only_if_the_shop_cannot_execute_it
     assert (shop.fake.reports(order), shop.problems()) == ([(tracking, {"CUP": 1})], [])
 
 
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_the_shops_reason_for_refusing_a_parcel_is_stored_once_and_encrypted(connect, monkeypatch):
+    refusal = {"userErrors": [{"message": "J\u00fcrgen has moved"}]}
+    monkeypatch.setattr("tests.servers.shopify.api.FakeShopify._create_fulfillment", lambda *_, **__: refusal)
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.ship(order)
+    entries = []
+    for _ in range(3):
+        entries += shop.passing()
+        shop.advance(600)
+    notes = shop.runtime.queries.order_detail.get(shop.view(order).order_id, personal_data=True).notes
+    assert [note.data["note"] for note in notes] == ["The shop main replied: 'J\u00fcrgen has moved'"]
+    assert "Shopify refused the fulfillment: [encrypted note]" in repr(entries)
+    assert "rgen" not in repr([entries, shop.sql("SELECT problem FROM shop_orders")])
+
+
 @pytest.mark.parametrize("platform", ["woocommerce"])
 def test_an_order_that_is_cancelled_during_its_completion_is_not_revived(connect):
     shop = connect()

@@ -10,6 +10,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.shopify_graphql import numeric_id
 from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
 from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison
+from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.shopify import stock
 from orderwright.infrastructure.shops.shopify.client import API_VERSION, PAGE_INFO, Client, Model, Page
@@ -119,7 +120,7 @@ class ShopifyApi:
         }
         result = self._client.call(_FULFILL, _Fulfilled, {"fulfillment": fulfillment})
         if result.user_errors and not result.fulfillment:
-            raise Poison(f"Shopify refused the fulfillment: {result.user_errors[0].message[:200]!r}")
+            raise Poison(f"Shopify refused the fulfillment: {quote(repr(result.user_errors[0].message[:200]))}")
         if result.user_errors or not result.fulfillment:
             raise OutcomeUnknown("Shopify's response does not say whether it created the fulfillment")
 
