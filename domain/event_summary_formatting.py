@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.streams import split_fulfillment_id
 from orderwright.domain.values import Units
 
 
@@ -17,6 +18,11 @@ def format_count(number: int, noun: str) -> str:
 
 def format_units(units: Iterable[Units]) -> str:
     return ", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in units) or "nothing"
+
+
+def format_parcel(fulfillment_id: str) -> str:
+    _, number = split_fulfillment_id(fulfillment_id)
+    return f"parcel {number}" if number else "the order"
 
 
 def format_origin(warehouse: str) -> str:

@@ -15,7 +15,6 @@ from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.projections.order_timeline import summarize
-from orderwright.application.queries.display_formatting import spaced
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.order_status import (
     BlockingReason,
@@ -206,7 +205,8 @@ def _past(last: RecordedEvent) -> BlockingReason:
 def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
     event, summary = recorded.event, summarize(recorded.event)
     if isinstance(event, OrderClosed | OutcomeCorrected) and event.outcome == order.outcome:
-        summary = summary.replace(spaced(event.outcome), describe_outcome(event.outcome, order.parcel_details))
+        change = "closed" if isinstance(event, OrderClosed) else "outcome corrected"
+        summary = f"{change}: {describe_outcome(event.outcome, order.parcel_details)}"
     return OrderEvent(
         recorded=recorded,
         stream=decode_id(recorded.stream),

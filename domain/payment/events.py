@@ -11,8 +11,7 @@ from typing import ClassVar, Literal, NamedTuple
 from msgspec import Struct
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.event_summary_formatting import format_time, format_units
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.event_summary_formatting import format_parcel, format_time, format_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
 from orderwright.domain.values import Money, Units
@@ -141,7 +140,9 @@ class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     along: tuple[ParcelShare, ...] = ()
 
     def summary(self) -> str:
-        return f"capture of {format_money(self.amount)} requested for {decode_id(self.fulfillment_id)}, key {self.key}"
+        return (
+            f"capture of {format_money(self.amount)} requested for {format_parcel(self.fulfillment_id)}, key {self.key}"
+        )
 
 
 class Captured(BasePaymentEvent, frozen=True, kw_only=True):
@@ -156,7 +157,7 @@ class Captured(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{format_money(self.amount)} captured for {decode_id(self.fulfillment_id)}"
+        return f"{format_money(self.amount)} captured for {format_parcel(self.fulfillment_id)}"
 
 
 class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -170,7 +171,7 @@ class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"capture for {decode_id(self.fulfillment_id)} rejected ({self.code})"
+        return f"capture for {format_parcel(self.fulfillment_id)} rejected ({self.code})"
 
 
 class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
@@ -191,7 +192,7 @@ class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         how = "written off" if self.how == "written_off" else "paid outside the gateway"
-        return f"{format_money(self.amount)} for {decode_id(self.fulfillment_id)} {how}"
+        return f"{format_money(self.amount)} for {format_parcel(self.fulfillment_id)} {how}"
 
 
 class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):

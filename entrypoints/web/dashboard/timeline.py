@@ -1,18 +1,30 @@
 """The rows of an order's timeline in the dashboard."""
 
-import re
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from orderwright.application.queries.order_detail import OrderDetail, OrderEvent
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain import fulfillment as parcels
+from orderwright.domain import payment as payments
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced, HoldReleased
+from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process import CommentAdded, OrderView
 from orderwright.domain.process.events import StepEvent, StepFailed, StepSucceeded
 from orderwright.domain.process.job_descriptions import describe_job
 from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.returns.label import ReturnLabelCallNotDone, ReturnLabelCallStarted
 from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration, sentence, status
+
+_CALL_EVENTS = (
+    *(payments.AuthorizationStarted, payments.CaptureStarted, payments.VoidStarted, payments.RefundStarted),
+    *(parcels.LabelStarted, parcels.StandDownStarted, parcels.HandOverStarted, parcels.LabelRefundStarted),
+    *(payments.OutcomeUnknown, payments.OperationNotDone, parcels.CallNotDone),
+    *(ReturnLabelCallStarted, ReturnLabelCallNotDone),
+)
+"""The events whose summary quotes an idempotency key."""
 
 
 class Row(NamedTuple):
@@ -55,12 +67,32 @@ def _describe(view: OrderView, entry: OrderEvent) -> tuple[str, str]:
     if isinstance(event, CommentAdded):
         return title, f"by {event.by}"
     if isinstance(event, HoldPlaced | HoldReleased):
-        return title, text.replace(event.reason, status(event.reason))
-    if key := entry.data.get("key"):
-        text = text.removesuffix(f", key {key}")
-    if text == title.lower():
-        return title, ""
-    return title, re.sub(rf"{re.escape(decode_id(view.order_id))}\+(?=[0-9])", "parcel ", text)
+        return title, _describe_hold(event)
+    if isinstance(event, _CALL_EVENTS):
+        return title, _describe_call(event)
+    return title, "" if text == title.lower() else text
+
+
+def _describe_hold(event: HoldPlaced | HoldReleased) -> str:
+    hold = f"{event.name} ({status(event.reason)})" if event.name else status(event.reason)
+    if isinstance(event, HoldReleased):
+        return f"{hold} released"
+    if event.until:
+        hold += f" until {format_time(event.until)}"
+    return f"{hold}: {event.rule_reason}" if event.rule_reason else hold
+
+
+def _describe_call(event: object) -> str:
+    edit = edit_of(event)
+    details = [f"second payment for edit {edit}"] if edit else []
+    match event:
+        case payments.AuthorizationStarted() | payments.CaptureStarted() | payments.RefundStarted():
+            details.append(format_money(event.amount))
+        case payments.OutcomeUnknown() | payments.OperationNotDone():
+            details.append(event.operation)
+        case ReturnLabelCallStarted():
+            details.append(f"{event.operation} the label for return {event.number}")
+    return ": ".join(details)
 
 
 def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:
