@@ -7,10 +7,13 @@ with a physical stock count.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Protocol
 
 from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, StockStore
+from orderwright.application.queries.goods_reconciliation import doubtful_orders, reconcile_orders, reconcile_transfers
+from orderwright.application.queries.point_in_time import HistoryStore
 from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.payments import PaymentReconciler
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
@@ -22,11 +25,15 @@ from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
 
 
+class ReconciledStore(QueryStore, HistoryStore, Protocol):
+    """The read access that reconciliation needs."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReconciliationQuery:
     """Creates reconcilers. A payment reconciler's totals are complete only after its `compare()` is fully iterated."""
 
-    store: QueryStore
+    store: ReconciledStore
     bindings: PaymentBindings
     stock_store: StockStore
     latest_restore: Callable[[], Restore | None]
@@ -57,6 +64,13 @@ class ReconciliationQuery:
     def stock(
         self, counted: Mapping[str, int] | None, since: datetime | None, on_progress: Progress
     ) -> Iterator[Difference]:
+        """Yield the differences of stock and returns, then those of shipped goods and transfers."""
         if since:
-            return RecentStockReconciler(self.store, self.stock_store, since, on_progress).compare(counted)
-        return reconcile_stock(self.store, counted, on_progress=on_progress)
+            recent = RecentStockReconciler(self.store, self.stock_store, since, on_progress)
+            yield from recent.compare(counted)
+            orders = recent.doubtful_orders
+        else:
+            yield from reconcile_stock(self.store, counted, on_progress=on_progress)
+            orders = doubtful_orders(self.store)
+        yield from reconcile_orders(self.store, orders)
+        yield from reconcile_transfers(self.store, since)

@@ -33,6 +33,11 @@ NOT_CHECKED = (
     "checked only the changes since {}. Not checked: older differences, edits to older events or gateway entries, and "
     "stock snapshots. Omit --since to compare all records"
 )
+INCOMPLETE = (
+    "the statement is incomplete, because each of its pages has a `next` cursor; save all pages up to the one whose "
+    "`next` is null"
+)
+MAYBE_INCOMPLETE = "`unknown there` can also mean that the statement lacks a page or covers too short a period"
 EARLIEST_START = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -124,6 +129,18 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
 
     For returns, the command checks that every restocked unit is in the stock ledger (`restock`), every replacement
     order exists (`replacement`), and every refund is on the order that the customer paid for (`return refund`).
+
+    `charged but in no parcel`: A download was swapped for a stocked SKU, which was charged but never sent. Refund it.
+
+    `shipped twice`, `charged twice`: More units left, or were charged, than the customer ordered. Take them back with a
+    return, refund them, or dismiss the needs-attention item.
+
+    `received but in transit`: Units were received under a transfer's ID, but the transfer still expects them. Cancel
+    it with `--lost`.
+
+    `transfer surplus`: More units were booked under a transfer's ID than it sent. Count the SKU where it was sent from.
+
+    `transfer total`: The units sent differ from those that were received or are in transit.
     """
     cli.use_dev_simulator()
     with cli.runtime() as runtime:
@@ -190,11 +207,17 @@ def _compare_payments(
     runtime: "Runtime", statement: Path | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
 ) -> "Iterator[Difference]":
     """Yield payment differences, then append the totals to `summary_lines`."""
-    query, read_ledger = runtime.queries.reconciliation, partial(runtime.gateway.statement, statement)
+    query = runtime.queries.reconciliation
+    hints = set[str]()  # a period reads the file more than once
+    read_ledger = partial(runtime.gateway.statement, statement, on_incomplete=partial(hints.add, INCOMPLETE))
     recent = query.operations(read_ledger, since, is_file=statement is not None) if since else None
     with progress("reading payments") as show:
         money = query.statement(recent or read_ledger(), timeout, show)
-        yield from money.compare()
+        for difference in money.compare():
+            if statement and difference.kind == "unknown there":
+                hints.add(MAYBE_INCOMPLETE)
+            yield difference
+    summary_lines += [INCOMPLETE] if INCOMPLETE in hints else hints
     if recent and recent.not_covered:
         summary_lines.append(
             f"{len(recent.not_covered)} payment operation(s) not checked, because they may be older than the "

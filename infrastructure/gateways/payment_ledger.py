@@ -4,7 +4,7 @@ The transactions come from the gateway's HTTP API or from a downloaded JSON file
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from itertools import chain, islice
@@ -49,7 +49,7 @@ def fetch_ledger_pages(
             cursor = page.next
 
 
-def read_ledger_pages(path: Path) -> Iterator[Sequence[LedgerEntry]]:
+def read_ledger_pages(path: Path, on_incomplete: Callable[[], None] = lambda: None) -> Iterator[Sequence[LedgerEntry]]:
     """Yield the file's entries in pages. Raise `CommandRefused` with the line and field of an invalid value.
 
     The file contains API pages or individual entries, as JSON Lines, an array or concatenated JSON. An example entry:
@@ -58,13 +58,16 @@ def read_ledger_pages(path: Path) -> Iterator[Sequence[LedgerEntry]]:
          "at": "2026-11-23T10:00:00Z"}
 
     `operation` is `authorize`, `capture`, `void` or `refund`, and `amount` is in minor units.
+
+    `on_incomplete` is called at the end if the file has API pages, and every one of them refers to a next page.
     """
+    has_next_page = set[bool]()
     with path.open("rb", buffering=0) as file:
         chunks = as_utf8(iter(lambda: file.read(CHUNK), b""))
         try:
             documents = chain.from_iterable(read_documents(chunks, limit=MAX_DOCUMENT_BYTES, key=b'"key"'))
             movements = chain.from_iterable(
-                _parse_movements(path, document)
+                _parse_movements(path, document, has_next_page)
                 for document in documents
                 if document.raw is None or document.raw.strip()
             )
@@ -72,16 +75,20 @@ def read_ledger_pages(path: Path) -> Iterator[Sequence[LedgerEntry]]:
                 yield page
         except (UnreadableTextError, EndlessLineError) as error:
             raise CommandRefused(str(error), field=str(path)) from None
+    if has_next_page == {True}:
+        on_incomplete()
 
 
-def _parse_movements(path: Path, document: NumberedLine) -> Sequence[LedgerEntry]:
-    """Parse a JSON document that contains one entry or a page of entries."""
+def _parse_movements(path: Path, document: NumberedLine, has_next_page: set[bool]) -> Sequence[LedgerEntry]:
+    """Parse a JSON document that contains one entry or a page of entries. A page adds to `has_next_page`."""
     location = f"{path} line {document.number}"
     if document.raw is None:
         raise CommandRefused(f"the JSON document is longer than {MAX_DOCUMENT_BYTES} bytes", field=location)
     try:
         if _PAGE_START.match(document.raw):
-            return [entry.to_domain() for entry in responses.MOVEMENTS.validate_json(document.raw).movements]
+            page = responses.MOVEMENTS.validate_json(document.raw)
+            has_next_page.add(page.next is not None)
+            return [entry.to_domain() for entry in page.movements]
         return [responses.MOVED.validate_json(document.raw).to_domain()]
     except ValidationError as error:
         first = error.errors(include_url=False, include_input=False)[0]

@@ -8,6 +8,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.commands.transfer_history import TransferHistory
+from orderwright.application.queries.goods_reconciliation import reconcile_transfers
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
 from orderwright.domain.errors import CommandRefused
@@ -21,10 +22,12 @@ WAREHOUSES = ("north", "south", "west")
 def sent():
     with closing(ReturnsShop()) as shop:
         shop.handler = replace(shop.handler, warehouses=WAREHOUSES)
+        shop.differences = []  # what `reconcile` must report in the end
         shop.receive("cup", 20)
         shop.do(c.TransferStock("north", "cup", 10, destination="south", delivery="t1"))
         yield shop
         assert list(transfers_add_up(shop.evidence())) == []
+        assert [item.kind for item in reconcile_transfers(shop.store)] == shop.differences
 
 
 def receive(shop, warehouse, quantity, part=""):
@@ -83,6 +86,7 @@ def test_a_surplus_asks_for_a_count_at_the_origin(sent, warehouse):
     assert receive(sent, warehouse, 12).notice == "2 x cup arrived beyond the expected units, so count it at north"
     assert "1 x cup arrived beyond" in receive(sent, "south", 1, part="2").notice
     assert (sum(levels(sent)), reported(sent, "transferred")) == (23, 0)
+    sent.differences = ["transfer surplus"]
 
 
 @pytest.mark.parametrize("warehouse", WAREHOUSES)
@@ -92,6 +96,7 @@ def test_lost_units_that_turn_up_reverse_their_write_off(sent, warehouse):
     assert (sum(levels(sent)), reported(sent, "adjusted")) == (14, -6)
     assert "1 x cup arrived beyond" in receive(sent, warehouse, 7, part="2").notice
     assert (reported(sent, "adjusted"), reported(sent, "received")) == (0, 21)
+    sent.differences = ["transfer surplus"]
 
 
 def test_returned_units_cannot_be_received_again(sent):

@@ -1,0 +1,70 @@
+"""Find goods that were charged but not sent, sent twice, or booked twice in a transfer.
+
+Unlike the differences of `reconcile_stock`, these do not mean that the records are damaged, so `doctor` omits them.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from datetime import datetime
+from itertools import chain
+from typing import get_args
+
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.queries.point_in_time import HistoryStore, read_history
+from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ
+from orderwright.domain import stock as stocks
+from orderwright.domain.reconciliation.ledgers import Difference
+from orderwright.domain.reconciliation.orders import DOUBTFUL_TYPES, is_doubtful, order_differences
+from orderwright.domain.reconciliation.transfers import TransferReconciler
+from orderwright.domain.streams import require_order_id, warehouse_and_sku
+
+
+def doubtful_orders(store: HistoryStore) -> set[str]:
+    """Return the IDs of all orders for which `reconcile_orders` can find a difference."""
+    rows = chain.from_iterable(read_history(store, DOUBTFUL_TYPES))
+    return {require_order_id(row.stream) for row in rows if is_doubtful(row.event)}
+
+
+def reconcile_orders(store: HistoryStore, order_ids: Collection[str]) -> Iterator[Difference]:
+    """Yield the differences between what these orders asked for, were charged for and were sent."""
+    stocked_skus = {warehouse_and_sku(stream)[1] for stream in store.stock.versions()} if order_ids else set()
+    for batch in batches(sorted(order_ids), ORDERS_PER_READ):
+        for view in read_views(store, batch):
+            yield from order_differences(view, stocked_skus)
+
+
+def reconcile_transfers(store: HistoryStore, since: datetime | None = None) -> Iterator[Difference]:
+    """Yield the differences of all transfers, or of those that changed since a time.
+
+    A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
+    """
+    changed = _changed_transfers(store, since) if since else None
+    if changed == {}:
+        return
+    start = min(changed.values()) if changed else None
+
+    def differences() -> Iterator[Difference]:
+        transfers = TransferReconciler()
+        for row in chain.from_iterable(read_history(store, get_args(stocks.BookingEvent), since=start)):
+            transfers.read(row.stream, row.event)
+        return (item for key, item in transfers.differences() if changed is None or key in changed)
+
+    if candidates := set(differences()):
+        yield from (item for item in differences() if item in candidates)
+
+
+def _changed_transfers(store: HistoryStore, since: datetime) -> dict[tuple[str, str], datetime]:
+    """Return when each transfer that changed since a time was first announced, by SKU and delivery ID."""
+    skus = defaultdict[str, set[str]](set)
+    for row in chain.from_iterable(read_history(store, (stocks.StockReceived, stocks.StockTransferred), since=since)):
+        skus[row.event.delivery].add(warehouse_and_sku(row.stream)[1])
+    starts = {}
+    for delivery in skus:
+        announcements = store.stock.announcements(delivery)
+        start = min((first.at for first in announcements.values()), default=since)  # a supplier can share the ID
+        for stream, first in announcements.items():
+            sku = warehouse_and_sku(stream)[1]
+            if first.origin and sku in skus[delivery]:
+                starts[sku, delivery] = start
+    return starts

@@ -1,0 +1,111 @@
+"""Check that an order's parcels contain what the customer was charged for, and contain it once.
+
+A difference ends when staff have dealt with the units: by a return, by a refund of at least their price, or by
+dismissing the needs-attention item of units that were not charged.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Container, Iterator, Mapping
+
+from orderwright.domain.fulfillment import SentAnyway
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import OrderEdited, OrderPlaced
+from orderwright.domain.process.order_problems import Kind, order_items
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.surplus import unbilled_surplus
+from orderwright.domain.reconciliation.ledgers import Difference
+from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import OrderLine, by_line
+
+DOUBTFUL_TYPES = (OrderEdited, SentAnyway)
+
+
+def is_doubtful(event: object) -> bool:
+    """Return whether the event can lead to a difference. Orders without such an event need not be loaded."""
+    if isinstance(event, OrderEdited):
+        return any(line.digital for line in event.lines)
+    return isinstance(event, SentAnyway)
+
+
+def order_differences(view: OrderView, stocked_skus: Container[str]) -> Iterator[Difference]:
+    """Yield the order's differences. `stocked_skus` are the SKUs that have stock records at any warehouse."""
+    if placed := view.order.placed:
+        yield from _charged_but_not_sent(view, placed, stocked_skus)
+        yield from _duplicates(view, placed)
+
+
+def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Container[str]) -> Iterator[Difference]:
+    """Find the physical goods that replaced a download and were then delivered as one."""
+    lines = placed.lines_by_number()
+    charged = _charged(view)
+    downloads = {line.sku for line in lines.values() if line.digital and not line.edit}
+    for line in placed.lines:
+        ordered = _as_ordered(line, lines)
+        submitted = lines.get(ordered.replaces, ordered)
+        replaces_download = submitted.sku in downloads and ordered.sku not in downloads
+        if not (line.digital and replaces_download and line.sku in stocked_skus):
+            continue
+        if units := _unresolved(view, [line], charged[line.number]):
+            here = f"{units} x {decode_id(line.sku)} charged and delivered as a download"
+            yield _difference("charged but in no parcel", view, line, here, "the SKU is kept in a warehouse")
+
+
+def _duplicates(view: OrderView, placed: OrderPlaced) -> Iterator[Difference]:
+    """Compare the units of each SKU that a submitted line and its swaps sent with the number that was ordered."""
+    lines = placed.lines_by_number()
+    totals = {"charged": _charged(view), "shipped": _shipped(view)}
+    groups = defaultdict[tuple[int, str], list[OrderLine]](list)
+    for line in placed.lines:
+        ordered = _as_ordered(line, lines)
+        groups[ordered.replaces or ordered.number, line.sku].append(line)
+    for (submitted, sku), group in groups.items():
+        per_bundle = max(line.quantity // _as_ordered(line, lines).quantity for line in group)
+        wanted = lines[submitted].quantity * per_bundle
+        for verb, by_number in totals.items():
+            units = sum(by_number[line.number] for line in group)
+            if _unresolved(view, group, units - wanted):
+                here = f"{units} x {decode_id(sku)} {verb}"
+                yield _difference(f"{verb} twice", view, lines[submitted], here, f"{wanted} ordered")
+                break
+
+
+def _charged(view: OrderView) -> Counter[int]:
+    units = Counter[int]()
+    for number, parcel in view.fulfillments.items():
+        if view.payment.is_paid(fulfillment_id(view.order_id, number)) and not parcel.undelivered:
+            units += by_line(parcel.units)
+    return units
+
+
+def _shipped(view: OrderView) -> Counter[int]:
+    """Return the units that went to the customer. Uncharged ones count while the needs-attention list has them."""
+    is_listed = any(item.kind is Kind.SHIPPED_AFTER_CANCEL for item in order_items(view))
+    surplus = unbilled_surplus(view) if is_listed else {}
+    units = Counter[int]()
+    for number, parcel in view.fulfillments.items():
+        if not parcel.undelivered:
+            units += by_line(parcel.units if parcel.handed_over else ())
+            units += by_line(surplus.get(number, ()))
+    return units
+
+
+def _unresolved(view: OrderView, lines: list[OrderLine], units: int) -> int:
+    """Return how many of these units of the lines were neither returned nor refunded."""
+    for item in view.returns.billed().values():
+        units -= sum(item.reserved()[line.number] for line in lines)
+    if units <= 0:
+        return 0
+    refunded = sum(refund.amount() for refund in view.payment.refunds.values())
+    refunded += sum(refund.amount.amount for refund in view.payment.external_refunds.values())
+    refunded += sum(refund.amount.amount for refund in view.process.outside_refunds)
+    price = min(line.amount * units // line.quantity for line in lines)
+    return 0 if refunded and refunded >= price else units
+
+
+def _as_ordered(line: OrderLine, lines: Mapping[int, OrderLine]) -> OrderLine:
+    return lines.get(line.bundle, line)
+
+
+def _difference(kind: str, view: OrderView, line: OrderLine, here: str, there: str) -> Difference:
+    order_id = decode_id(view.order_id)
+    return Difference(kind=kind, order_id=order_id, subject=f"{order_id} line {line.number}", here=here, there=there)

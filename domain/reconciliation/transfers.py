@@ -1,0 +1,140 @@
+"""Check that each unit of a transfer was booked once: at a warehouse, in transit, or as lost."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from orderwright.domain import stock as stocks
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.reconciliation.ledgers import Difference
+from orderwright.domain.streams import stock_stream, warehouse_and_sku
+
+RETENTION = timedelta(days=31)
+"""A transfer that adds up is forgotten after this time without an event, which bounds the memory."""
+
+
+@dataclass(slots=True, kw_only=True)
+class _Totals:
+    """One SKU of a transfer. `surplus` units were received under its ID without being taken from it.
+
+    A count at the origin after `booked_at` shows how many units have really left.
+    """
+
+    origin: str
+    booked_at: datetime
+    changed_at: datetime
+    unreceived: int = 0
+    in_transit: Counter[str] = field(default_factory=Counter)
+    lost: int = 0
+    surplus: int = 0
+
+    def adds_up(self) -> bool:
+        return not self.surplus and not self.unreceived and not self.in_transit.total()
+
+
+@dataclass(slots=True)
+class TransferReconciler:
+    """Replays the `BookingEvent`s in global order. Transfers are keyed by SKU and delivery ID.
+
+    Suppliers can use the same IDs, so memory also grows by one integer per SKU of a supplier's delivery.
+    """
+
+    _transfers: dict[tuple[str, str], _Totals] = field(default_factory=dict)
+    _with_surplus: defaultdict[str, list[_Totals]] = field(default_factory=lambda: defaultdict(list))
+    _supplied: set[int] = field(default_factory=set)
+    _counted_at: dict[str, datetime] = field(default_factory=dict)
+    _pruned_at: datetime | None = None
+
+    def read(self, stream: str, event: stocks.BookingEvent) -> None:
+        """Process the next event."""
+        warehouse, sku = warehouse_and_sku(stream)
+        self._prune(event.at)
+        if isinstance(event, stocks.StockCounted):
+            self._counted_at[stream] = event.counted_at
+        elif isinstance(event, stocks.StockAdjusted):
+            self._write_off(sku, -event.quantity)
+        else:
+            self._read_delivery(stream, warehouse, sku, event)
+
+    def differences(self) -> Iterator[tuple[tuple[str, str], Difference]]:
+        """Yield each difference with its transfer's key."""
+        for (sku, delivery), totals in sorted(self._transfers.items()):
+            stream, in_transit = stock_stream(totals.origin, sku), totals.in_transit.total()
+            counted_at = self._counted_at.get(stream)
+            if totals.unreceived != in_transit:
+                kind, here = "transfer total", f"{totals.unreceived} sent and not received"
+            elif totals.surplus and in_transit:
+                kind, here = "received but in transit", f"{totals.surplus} received elsewhere"
+            elif totals.surplus and not (counted_at and counted_at >= totals.booked_at):
+                kind, here = "transfer surplus", f"{totals.surplus} more booked than sent"
+            else:
+                continue
+            subject, there = f"{decode_id(stream)} {delivery}", f"{in_transit} in transit"
+            yield (sku, delivery), Difference(kind=kind, order_id="", subject=subject, here=here, there=there)
+
+    def _read_delivery(self, stream: str, warehouse: str, sku: str, event: "_DeliveryEvent") -> None:
+        totals = self._transfers.get((sku, event.delivery))
+        if totals is None and (origin := _origin(warehouse, event)):
+            totals = _Totals(origin=origin, booked_at=event.at, changed_at=event.at)
+            self._transfers[sku, event.delivery] = totals
+        if totals is None or (isinstance(event, stocks.StockExpected) and not event.origin):
+            self._supplied.add(hash((stream, event.delivery)))
+            return
+        totals.changed_at = event.at
+        match event:
+            case stocks.StockTransferred():
+                totals.unreceived += event.quantity
+                totals.lost = max(0, totals.lost - max(0, event.quantity))  # lost units have turned up
+            case stocks.StockExpected():
+                totals.in_transit[warehouse] = event.outstanding
+            case stocks.IncomingStockCancelled():
+                units = totals.in_transit.pop(warehouse, 0)
+                if event.lost:
+                    totals.lost += units
+                elif units:
+                    totals.booked_at = event.at
+            case stocks.StockReceived():
+                totals.unreceived -= event.transferred
+                totals.in_transit[warehouse] = max(0, totals.in_transit[warehouse] - event.quantity)
+                if hash((stream, event.delivery)) not in self._supplied:
+                    self._add_surplus(sku, totals, event.quantity - event.transferred)
+                if warehouse == totals.origin and event.quantity > event.transferred:
+                    totals.booked_at = event.at
+
+    def _add_surplus(self, sku: str, totals: _Totals, units: int) -> None:
+        """Earlier releases received lost units without reversing their write-off, which adds up too."""
+        found = min(units, totals.lost)
+        totals.lost -= found
+        if units > found and not totals.surplus:
+            self._with_surplus[sku].append(totals)
+        totals.surplus += units - found
+
+    def _write_off(self, sku: str, units: int) -> None:
+        """A later write-off of the SKU may have corrected a surplus, which the log then no longer proves."""
+        doubtful = self._with_surplus.get(sku)
+        while doubtful and units > 0:
+            corrected = min(units, doubtful[-1].surplus)
+            doubtful[-1].surplus -= corrected
+            units -= corrected
+            if not doubtful[-1].surplus:
+                doubtful.pop()
+
+    def _prune(self, now: datetime) -> None:
+        if self._pruned_at is None or now - self._pruned_at > RETENTION:
+            self._pruned_at = now
+            self._transfers = {
+                key: totals
+                for key, totals in self._transfers.items()
+                if not totals.adds_up() or now - totals.changed_at <= RETENTION
+            }
+
+
+_DeliveryEvent = stocks.StockReceived | stocks.StockExpected | stocks.IncomingStockCancelled | stocks.StockTransferred
+
+
+def _origin(warehouse: str, event: _DeliveryEvent) -> str:
+    """Return the warehouse that sent a transfer, or an empty string if the event does not name one."""
+    if isinstance(event, stocks.StockTransferred):
+        return warehouse
+    return event.origin if isinstance(event, stocks.StockExpected) else ""
