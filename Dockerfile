@@ -1,6 +1,6 @@
 # One image for all roles: `docker run IMAGE worker`, `relay`, `migrate up`, ... It runs unprivileged and writes only to
 # /run/orderwright (heartbeat) and /var/lib/orderwright (erasure log, cached settings, simulator ledger).
-# It contains no compiler or build backend, and does not require BuildKit.
+# It contains no compiler or build backend, and builds with BuildKit and with the classic builder.
 #
 #   docker build -t orderwright .
 #
@@ -17,8 +17,9 @@ ARG PIP_INDEX_URL
 ARG PIP_NO_INDEX
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_NO_INPUT=1 PIP_FIND_LINKS=/build/wheels
 WORKDIR /build
-# Install dependencies first for layer caching. The glob makes the wheels directory optional.
-COPY requirements/image.lock build/wheels/*.whl /build/wheels/
+# Install dependencies first for layer caching. The glob makes the wheels directory optional. It must start in the first
+# path component, because BuildKit fails if the directory before a glob is missing.
+COPY requirements/image.lock buil[d]/wheels/*.whl /build/wheels/
 RUN python3 -m venv /opt/orderwright \
     && /opt/orderwright/bin/pip install --quiet --require-hashes --no-deps --only-binary :all: -r /build/wheels/image.lock
 COPY pyproject.toml README.md LICENSE CHANGELOG.md /build/

@@ -3,7 +3,9 @@
 import importlib.util
 import re
 import secrets
+import subprocess
 from collections.abc import Iterable
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -205,4 +207,18 @@ def test_image_has_a_numeric_user_health_check_and_pinned_dependencies() -> None
     ignored = (ROOT / ".dockerignore").read_text().splitlines()
     for source in re.findall(r"^COPY (?!--from)(.*) \S+$", text, re.MULTILINE):
         for path in source.split():
-            assert f"!{path.removesuffix('/*.whl')}" in ignored
+            assert f"!{path.removesuffix('/*.whl').replace('[d]', 'd')}" in ignored
+
+
+def test_every_copy_source_exists_in_a_fresh_clone() -> None:
+    """A glob may match nothing, but BuildKit requires the directory before it (moby/buildkit#2933)."""
+    listing = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=False)
+    if listing.returncode:
+        pytest.skip("this copy has no Git index")
+    files = [Path(name) for name in listing.stdout.splitlines()]
+    tracked = {path for file in files for path in (file, *file.parents)}
+    for sources in re.findall(r"^COPY (?!--from)(.*) \S+$", (ROOT / "Dockerfile").read_text(), re.MULTILINE):
+        assert Path(sources.split()[0]) in tracked, "the classic builder needs one source that exists"
+        for source in sources.split():
+            before_glob = takewhile(lambda part: not re.search(r"[*?\[]", part), Path(source).parts)
+            assert Path(*before_glob) in tracked, source

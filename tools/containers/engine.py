@@ -28,12 +28,8 @@ class Engine:
     @property
     def environment(self) -> Mapping[str, str]:
         """The environment that points `docker`, `docker-compose` and testcontainers at this daemon."""
-        return {
-            **os.environ,
-            "DOCKER_HOST": f"unix://{self._directory}/docker.sock",
-            "DOCKER_BUILDKIT": "0",
-            "COMPOSE_DOCKER_CLI_BUILD": "0",
-        }
+        # BuildKit is the default only since Docker 23. Set DOCKER_BUILDKIT=0 to test the classic builder.
+        return {"DOCKER_BUILDKIT": "1", **os.environ, "DOCKER_HOST": f"unix://{self._directory}/docker.sock"}
 
     def __enter__(self) -> Self:
         if os.geteuid() != 0 or not shutil.which("dockerd"):
