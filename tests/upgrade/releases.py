@@ -1,5 +1,6 @@
 """Extract and run an earlier release from the Git history."""
 
+import os
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -34,12 +35,14 @@ def unpack(commit: str, folder: Path) -> None:
 
 
 def checkout_release(commit: str, folder: Path, environment: Mapping[str, str]) -> Program:
-    """Return the release's CLI. Skip the test if this clone does not contain the commit."""
+    """Return the release's CLI. If this clone does not contain the commit, skip the test, or fail in CI."""
     source, work = folder / "source", folder / "work"
     work.mkdir(parents=True)
     try:
         unpack(commit, source)
     except LookupError as error:
+        if os.environ.get("CI") == "true":
+            pytest.fail(f"{error}; run `git fetch --unshallow`")
         pytest.skip(str(error))
     path, package = (source, "workers") if commit == FIRST_RELEASE else (source / "src", "orderwright")
     return Program(work, {"PYTHONPATH": str(path), **environment}, command=[sys.executable, "-m", package])

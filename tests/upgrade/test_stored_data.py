@@ -1,5 +1,6 @@
 """Verify that data stored by the first release is still readable and that its example script still runs."""
 
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -84,8 +85,8 @@ def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str
 
 
 def test_first_release_example_still_submits_orders(database: str, tmp_path: Path) -> None:
-    example = tmp_path / "submit_orders.py"
-    example.write_bytes(subprocess.check_output(["git", "show", f"{FIRST_RELEASE}:examples/submit_orders.py"]))
+    checkout_release(FIRST_RELEASE, tmp_path / "former", {})
+    example = shutil.copy(tmp_path / "former/source/examples/submit_orders.py", tmp_path)
     program = Program(tmp_path, {"DATABASE_URL": database})
     for _ in range(2):
         run = subprocess.run(
