@@ -95,7 +95,8 @@ class KombuConsumer:
         try:
             self._serve(session)
         except Exception as error:  # noqa: BLE001 - reconnect after any error
-            log.warning("connection to the broker failed: %s: %s", type(error).__name__, error)
+            # A stored log record must not hold the exception, whose traceback keeps the connection's buffers alive.
+            log.warning("connection to the broker failed: %s: %s", type(error).__name__, str(error))
             connection.mark_node_failed()
             session.collect()
         finally:

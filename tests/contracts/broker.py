@@ -3,6 +3,7 @@
 import gc
 import random
 import threading
+import tracemalloc
 from collections.abc import Iterator
 from time import perf_counter
 
@@ -15,7 +16,7 @@ from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSe
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
 from orderwright.infrastructure.messaging.wakeups import decode_wakeups
-from tests.contracts.inbox import TIMEOUT_S, Inbox, consuming, fail_on_rejection, receiving, resident_bytes, send_raw
+from tests.contracts.inbox import TIMEOUT_S, Inbox, consuming, fail_on_rejection, receiving, send_raw
 from tests.contracts.sample_messages import JSON, MALFORMED_WAKEUPS, UNREADABLE_MESSAGES, VALID_PROPERTIES
 from tests.waiting import await_that
 
@@ -250,15 +251,19 @@ class BrokerContract:
         with receiving(broker, queue, inbox):
             send_raw(broker, queue, bomb, properties)
             assert inbox.wait_for_rejected(1)
-            before = resident_bytes()
-            for _ in range(10):
+            tracemalloc.start()  # resident memory also counts what the allocator has not returned to the system
+            try:
+                for _ in range(10):
+                    inbox.rejected.clear()
+                    send_raw(broker, queue, bomb, properties)
+                    send_raw(broker, queue, b" " * 4_000_000, JSON)
+                    assert inbox.wait_for_rejected(2)
                 inbox.rejected.clear()
-                send_raw(broker, queue, bomb, properties)
-                send_raw(broker, queue, b" " * 4_000_000, JSON)
-                assert inbox.wait_for_rejected(2)
-            inbox.rejected.clear()
-            gc.collect()
-            assert resident_bytes() - before < 50_000_000
+                gc.collect()
+                retained, _ = tracemalloc.get_traced_memory()
+            finally:
+                tracemalloc.stop()
+        assert retained < 20_000_000  # buffers keep up to 10 MB of the last message; all ten would take 40 MB
 
     def test_handler_exception_does_not_stop_the_consumer(
         self, broker: Broker, publisher: KombuPublisher, queue: str

@@ -1,10 +1,8 @@
 """Helpers for messaging tests: collect delivered messages and publish raw ones."""
 
-import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
-from pathlib import Path
 
 from orderwright.application.ports.messaging import Inbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
@@ -75,10 +73,6 @@ def send_raw(broker: Broker, queue: str, body: bytes, properties: Mapping[str, o
     if hasattr(connection.channel, "flush"):
         connection.channel.flush()
     connection.close()
-
-
-def resident_bytes() -> int:
-    return int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def fail_on_rejection(inbound: Inbound, reason: str) -> None:
