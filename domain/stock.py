@@ -260,7 +260,7 @@ class Incoming(Struct, frozen=True, kw_only=True):
 class Stock(Struct, frozen=True, kw_only=True):
     """Current stock levels. `allocations` is keyed by fulfillment ID; `backorders` by order ID, oldest first.
 
-    `incoming` is keyed by delivery ID.
+    `incoming` is keyed by delivery ID. `counted_at` is the time of the latest count.
     """
 
     on_hand: int = 0
@@ -269,6 +269,7 @@ class Stock(Struct, frozen=True, kw_only=True):
     allocations: Mapping[str, int] = field(default_factory=dict)
     backorders: Mapping[str, int] = field(default_factory=dict)
     incoming: Mapping[str, Incoming] = field(default_factory=dict)
+    counted_at: datetime | None = None
 
     def unallocated(self) -> int:
         """Return the quantity on hand that belongs to no parcel."""
@@ -438,6 +439,7 @@ class _UndoRecord(NamedTuple):
     allocated: int
     backordered: int
     incoming: Mapping[str, Incoming]
+    counted_at: datetime | None
     entry: int | None = None
     position: int = 0
 
@@ -458,6 +460,7 @@ class Ledger:
         self._allocations = dict(start.allocations)
         self._backorders = dict(start.backorders)
         self._incoming = start.incoming  # replaced on every change, so that undo records can share it
+        self._counted_at = start.counted_at
         self._positions = {order_id: position for position, order_id in enumerate(start.backorders)}
         self._next_position = len(self._positions)
         self._proposed: list[_UndoRecord] = []
@@ -475,6 +478,7 @@ class Ledger:
             allocations=self._allocations,
             backorders=self._backorders,
             incoming=self._incoming,
+            counted_at=self._counted_at,
         )
 
     def apply(self, event: StockEvent) -> None:
@@ -512,7 +516,7 @@ class Ledger:
             case _:
                 pass  # only the totals and the incoming deliveries change
         totals = self._on_hand, self._allocated, self._backordered
-        self._proposed.append(_UndoRecord(event, *totals, self._incoming, entry, position))
+        self._proposed.append(_UndoRecord(event, *totals, self._incoming, self._counted_at, entry, position))
         self.apply(event)
 
     def take_back(self) -> None:
@@ -521,6 +525,7 @@ class Ledger:
         self.version -= 1
         self._on_hand, self._allocated, self._backordered = change.on_hand, change.allocated, change.backordered
         self._incoming = change.incoming
+        self._counted_at = change.counted_at
         match change.event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 self._restore_backorder(order_id, change)
@@ -561,7 +566,9 @@ class Ledger:
                 self._set_incoming(delivery, convert(event, Incoming, from_attributes=True))
             case IncomingStockCancelled(delivery=delivery):
                 self._set_incoming(delivery, None)
-            case StockAdjusted() | StockCounted() | StockTransferred():
+            case StockCounted():
+                self._counted_at = event.counted_at
+            case StockAdjusted() | StockTransferred():
                 pass
             case _:
                 assert_never(event)
