@@ -37,6 +37,24 @@ def plaintext_note(_owner: str, text: str) -> Note:
     return text
 
 
+CHECKOUT_PREFIXES = ("pi_", "cs_")
+"""Tokens with these prefixes stay unencrypted. They are references of single payments, like those in the accounts."""
+_TOKEN_PREFIX = "sealed:"  # noqa: S105 - not a secret
+
+
+def format_token(encrypted: Sealed) -> str:
+    """Return an encrypted payment token as a string, which business rules copy and compare like any other token."""
+    return f"{_TOKEN_PREFIX}{encrypted.owner}:{encrypted.text}"
+
+
+def parse_stored_token(token: str) -> Sealed:
+    """Reverse `format_token`. The `owner` of an unencrypted token is empty."""
+    if not token.startswith(_TOKEN_PREFIX):
+        return Sealed(owner="", text=token)
+    owner, _, text = token.removeprefix(_TOKEN_PREFIX).partition(":")
+    return Sealed(owner=owner, text=text)
+
+
 class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """The decrypted personal data of an order (`OrderPlaced.person`).
 

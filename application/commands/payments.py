@@ -12,6 +12,7 @@ from orderwright.application.commands.command import (
     require_bundles,
     with_skus,
 )
+from orderwright.application.commands.payment_tokens import stored_token
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.submission import parse_note, parse_token
@@ -213,8 +214,9 @@ class ChangePaymentToken(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
+        token = stored_token(self.token, view, context)
         changes = on_order(
-            view, orders.ChangePaymentToken(token=self.token, by=context.actor, at=context.now, unpaid=unpaid)
+            view, orders.ChangePaymentToken(token=token, by=context.actor, at=context.now, unpaid=unpaid)
         )
         view = Transition.of(view, changes).after
         if changes and unpaid and view.payment.open is None:
@@ -224,8 +226,8 @@ class ChangePaymentToken(OrderCommand):
     def effect(self, change: Transition) -> Effect:
         return Effect() if change.before.payment.open else _charge_again(change.before)
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return earlier.after.order.payment_token == self.token
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        return earlier.after.order.payment_token == stored_token(self.token, earlier.after, context)
 
 
 @dataclass(frozen=True, kw_only=True)

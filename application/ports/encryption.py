@@ -24,6 +24,9 @@ class CustomerKey(Protocol):
     def encrypt_person(self, person: Person) -> Sealed:
         """Encrypt an order's personal data."""
 
+    def encrypt_token(self, token: str) -> str:
+        """Encrypt a payment token. The same token always gives the same result."""
+
     def decrypt_person(self, sealed: Sealed) -> Person:
         """Decrypt an order's personal data."""
 

@@ -9,7 +9,7 @@ from msgspec import to_builtins
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldPlaced, OrderPlaced
-from orderwright.domain.personal import Note, Sealed
+from orderwright.domain.personal import Note, Sealed, parse_stored_token
 
 _ID_FIELDS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
 _TOKEN_FIELDS = frozenset({"token", "payment_token"})
@@ -63,8 +63,8 @@ def display_data(event: object, decryptor: Decryptor, *, tokens: bool = False) -
                 return {name: display(value, name) for name, value in data.items()}
             case list() | tuple():
                 return [display(value, name) for value in data]
-            case str() if name in _TOKEN_FIELDS and not tokens:
-                return data and decryptor.placeholder
+            case str() if name in _TOKEN_FIELDS and data:
+                return decryptor.decrypt_note(parse_stored_token(data)) if tokens else decryptor.placeholder
             case _:
                 return decode_id(data) if isinstance(data, str) and name in _ID_FIELDS else data
 

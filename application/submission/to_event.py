@@ -92,6 +92,7 @@ def to_placed(
 ) -> OrderPlaced:
     """Build the event with encoded IDs. Encrypt personal data if a `key` is given."""
     person, digest, shares = _person(order), content_hash(order), prorate_tax_and_discount(order)
+    token = order.payment.token if order.payment else ""
     return OrderPlaced(
         order_id=id_encoding.encode_id(order.order_id),
         customer=key.owner if key else person.customer_id,
@@ -100,7 +101,7 @@ def to_placed(
         lines=tuple([_line(*line) for line in zip(count(1), order.lines, shares.lines, strict=False)]),
         shipping=Money(amount=order.shipping + shares.shipping, currency=order.currency),
         total=Money(amount=order.total, currency=order.currency),
-        payment_token=order.payment.token if order.payment else "",
+        payment_token=key.encrypt_token(token) if key else token,
         policy=order.shipping_policy,
         content_hash=key.digest(digest) if key else digest,
         placed_at=now,

@@ -20,6 +20,7 @@ from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUna
 from orderwright.domain.outside import (
     Answer,
     AssessRisk,
+    AuthorizePayment,
     BuyLabel,
     CallCustomStep,
     CustomStepResult,
@@ -33,7 +34,7 @@ from orderwright.domain.outside import (
     Request,
     StepSubject,
 )
-from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
+from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed, parse_stored_token
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
@@ -70,14 +71,13 @@ class DecryptingGateway:
     def prepare(self, requests: Iterable[Request]) -> None:
         """Prefetch the keys for upcoming requests in one query."""
         with suppress(StoreUnavailable):  # each call then fetches its own key
-            self._key_store.fetch(
-                {_encrypted_person(request).owner for request in requests if isinstance(request, _PERSONAL_REQUESTS)}
-            )
+            self._key_store.fetch(set(map(_key_owner, requests)))
 
     def call(
         self, request: Request, *, inquire_first: bool, act: bool = True, before_acting: Callable[[], object]
     ) -> Answer:
         """Decrypt and send the request, then encrypt the files and step data in the response."""
+        request = self._decrypt_tokens(request)
         if not isinstance(request, _PERSONAL_REQUESTS):
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
             if isinstance(request, FindLostCalls) and isinstance(response, LostCalls) and response.calls:
@@ -123,6 +123,22 @@ class DecryptingGateway:
                 run_blocking(partial(self._store_label, name, owner, person, document))
             return replace(response, document=None, forms=())
         return response
+
+    def _decrypt_tokens(self, request: Request) -> Request:
+        if isinstance(request, AuthorizePayment):
+            token = self._decrypt_token(request.token)
+            if token is None:
+                raise Poison("the payment token of this order was erased")
+            return replace(request, token=token)
+        if isinstance(request, FindLostCalls):  # the search for an erased order relies on its idempotency keys
+            tokens = tuple(self._decrypt_token(token) or "" for token in request.tokens)
+            return replace(request, tokens=tokens, edit_token=self._decrypt_token(request.edit_token) or "")
+        return request
+
+    def _decrypt_token(self, token: str) -> str | None:
+        with _key_store_errors():
+            data = self._key_store.decrypt(parse_stored_token(token))
+        return None if data is None else data.decode()
 
     def _decrypt_results(self, subject: StepSubject) -> StepSubject:
         """Decrypt the data of earlier custom steps. That of an erased customer is omitted."""
@@ -198,6 +214,12 @@ def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustome
     except Incident:
         digest = sha256(dict(request.facts)["status_url"].encode()).hexdigest()[:8]
         return send(replace(request, key=f"{request.key}:{digest}"))
+
+
+def _key_owner(request: Request) -> str:
+    if isinstance(request, AuthorizePayment):
+        return parse_stored_token(request.token).owner
+    return _encrypted_person(request).owner if isinstance(request, _PERSONAL_REQUESTS) else ""
 
 
 def _encrypted_person(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer | CallCustomStep) -> Sealed:

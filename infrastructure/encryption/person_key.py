@@ -9,7 +9,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from orderwright.domain.errors import Poison
-from orderwright.domain.personal import Person, Sealed
+from orderwright.domain.personal import CHECKOUT_PREFIXES, Person, Sealed, format_token
 
 _NONCE_BYTES = 12
 OVERHEAD = _NONCE_BYTES + 16
@@ -50,6 +50,15 @@ class PersonKey:
     def encrypt_person(self, person: Person) -> Sealed:
         """Encrypt an order's personal data."""
         return self.encrypt(_encode_json(person))
+
+    def encrypt_token(self, token: str) -> str:
+        """Encrypt a payment token. The nonce is a keyed hash of the token, so that equal tokens stay equal."""
+        if not token or token.startswith(CHECKOUT_PREFIXES):
+            return token
+        data = token.encode()
+        nonce = blake2b(data, key=self._key, digest_size=_NONCE_BYTES, person=b"ow token").digest()
+        ciphertext = nonce + self._cipher.encrypt(nonce, data, self.owner.encode())
+        return format_token(Sealed(owner=self.owner, text=b64encode(ciphertext).decode()))
 
     def decrypt(self, encrypted: Sealed) -> bytes:
         """Decrypt a base64-encoded value. Raises `Poison` if it was modified or encrypted with another key."""

@@ -41,6 +41,13 @@ class Keys:
             ).decode()
         return None
 
+    def token(self, stored: str) -> str | None:
+        """Decrypt a payment token, which is stored as `sealed:OWNER:TEXT` or in plain text."""
+        if not stored.startswith("sealed:"):
+            return stored
+        _, owner, text = stored.split(":")
+        return self.open({"owner": owner, "text": text})
+
     def body(self, dead_letter: Row) -> bytes:
         """Return the decrypted body of a dead-lettered message, which is empty if it was erased."""
         body = bytes.fromhex((dead_letter["body"] or "").removeprefix("\\x"))

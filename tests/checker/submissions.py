@@ -52,6 +52,7 @@ def difference(line: Row, placed: Row, keys: Keys) -> str:
     if person is not None:
         sent["content_hash"] = keys.digest(placed, _content_hash(line["order"]))
         stored |= {**_personal_fields(person), "content_hash": placed["content_hash"]}
+        stored["token"] = keys.token(placed["payment_token"])
     return ", ".join(
         f"{name} is {stored[name]!r}, but {sent[name]!r} was submitted" for name in stored if sent[name] != stored[name]
     )
@@ -96,7 +97,6 @@ def _stored_fields(placed: Row) -> Row:
         "total": placed["total"]["amount"],
         "currency": placed["total"]["currency"],
         "policy": placed["policy"],
-        "token": placed["payment_token"],
     }
 
 
