@@ -140,7 +140,7 @@ class OrderEdit:
     number: int
     status: OpenEnum[Literal["pending", "applied", "refused"]]
     reason: str | None
-    """Why the edit was refused: `too_late`, `payment_failed`, `payment_changed`, or `lost` in a database restore."""
+    """Why the edit was refused: `too_late`, `payment_failed`, `payment_changed`, `out_of_stock`, or `lost` (restore)."""
     removed: tuple[Units, ...]
     added: tuple[Units, ...]
     requested_at: datetime

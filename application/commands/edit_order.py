@@ -1,6 +1,6 @@
 """The command that swaps, adds and removes goods of an order before they ship."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
@@ -12,7 +12,7 @@ from orderwright.application.commands.validation import Lines, checked_lines, po
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_label, parse_text
 from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
-from orderwright.domain.bundles import as_ordered, expand_lines
+from orderwright.domain.bundles import Recipe, as_ordered, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -27,9 +27,9 @@ from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.goods_checks import packing_notice
 from orderwright.domain.process.payment_forecast import to_refund, to_release
 from orderwright.domain.process.scheduling import release_date
-from orderwright.domain.process.steps.allocation import forecast_shortage
+from orderwright.domain.process.steps import edit_goods
 from orderwright.domain.process.steps.context import Changes, require_placed
-from orderwright.domain.streams import fulfillment_number, order_stream
+from orderwright.domain.streams import order_stream, stock_stream
 from orderwright.domain.values import Money, by_line, subtract_units
 
 L = TypeVar("L", Swap, NewLine)
@@ -82,13 +82,14 @@ class EditOrder(OrderCommand):
             "note": parse_note(self.note),
         }
 
-    def new_skus(self, _view: OrderView) -> set[str]:
+    def new_skus(self, view: OrderView) -> set[str]:
         lines: list[Swap | NewLine] = [*self.swap, *self.add]
-        return {encode_id(line.sku) for line in lines}
+        kept = {part.sku for recipe in self._kept_recipes(view).values() for part in recipe}
+        return kept | {encode_id(line.sku) for line in lines}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         self._require_editable(view)
-        edit = self._request(view, context)
+        edit = self._request(view, context, _stocked(self.new_skus(view), context))
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
             shipped = as_ordered(require_placed(view).bundles, subtract_units(edit.units, unshipped))
@@ -96,7 +97,7 @@ class EditOrder(OrderCommand):
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
         edit = structs.replace(edit, due=edits.amount_due(view, structs.replace(edit, paid_by="")))
-        edit = structs.replace(edit, out_of_stock=forecast_shortage(view, edit, context))
+        edit = structs.replace(edit, out_of_stock=edit_goods.preview(view, edit, context).out_of_stock)
         _require_shippable(view, edit)
         self._require_payment(view, edit, context)
         return ((order_stream(view.order_id), (edit,)),)
@@ -109,11 +110,16 @@ class EditOrder(OrderCommand):
         refunded = _money(
             view, to_refund(view, value) - (to_refund(view, before) if view.order.cancelled or view.order.edits else 0)
         )
-        changed = [*applied.stood_down, *(item.fulfillment_id for item in applied.reduced)]
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
-                AddedLine(number=line.number, sku=decode_id(line.sku), quantity=line.quantity, amount=line.amount)
+                AddedLine(
+                    number=line.number,
+                    sku=decode_id(line.sku),
+                    quantity=line.quantity,
+                    amount=line.amount,
+                    digital=line.digital,
+                )
                 for line in edit.ordered_lines()
             ),
             total=applied.total,
@@ -124,7 +130,7 @@ class EditOrder(OrderCommand):
             refund_condition="after the rest has shipped" if refunded else "",
             owed=_money(view, non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
-            changed_parcels=tuple(sorted(map(fulfillment_number, changed))),
+            changed_parcels=edit_goods.parcels_to_repack(view, edit),
             revision=edits.revision(view),
         )
 
@@ -155,11 +161,19 @@ class EditOrder(OrderCommand):
         if len(require_placed(view).lines) + len(self.swap) + len(self.add) > MAX_LINES:
             raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
 
-    def _request(self, view: OrderView, context: CommandContext) -> EditRequested:
+    def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
+        """Return the recipes as ordered of the lines that keep their SKU. That of an ordinary line is empty."""
+        placed = require_placed(view)
+        lines, recipes = placed.lines_by_number(), {bundle.line.number: bundle.components for bundle in placed.bundles}
+        swapped = [(lines[swap.line], encode_id(swap.sku)) for swap in self.swap if swap.line in lines]
+        return {sku: recipes.get(line.number, ()) for line, sku in swapped if sku == line.sku}
+
+    def _request(self, view: OrderView, context: CommandContext, stocked: Container[str] = ()) -> EditRequested:
         swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
         add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
-        units, lines = editing.changed_lines(view.order, view.handed_over(), dict(self.remove or ()), swaps, add)
-        lines, bundles = expand_lines(lines, context.recipes, lines[-1].number + 1 if lines else 0)
+        remove, recipes = dict(self.remove or ()), {**context.recipes, **self._kept_recipes(view)}
+        units, lines = editing.changed_lines(view.order, view.handed_over(), remove, swaps, add, stocked)
+        lines, bundles = expand_lines(lines, recipes, lines[-1].number + 1 if lines else 0)
         return EditRequested(
             number=len(view.order.edits) + 1,
             units=units,
@@ -212,6 +226,16 @@ def _checked(line: L, kind: type[L], name: str) -> L:
     return structs.replace(line, sku=validate_id(line.sku, f"{name}.sku"), **texts)
 
 
+def _stocked(skus: set[str], context: CommandContext) -> set[str]:
+    """Return the SKUs of which a warehouse has a stock record or is a supplier, and the bundles that contain one."""
+
+    def is_known(sku: str, warehouse: str) -> bool:
+        return sku in context.policy.setup_of(warehouse).skus or context.stock.version(stock_stream(warehouse, sku)) > 0
+
+    parts = {sku: [sku, *(part.sku for part in context.recipes.get(sku, ()))] for sku in skus}
+    return {sku for sku in skus if any(is_known(part, w.id) for part in parts[sku] for w in context.warehouses)}
+
+
 def _require_shippable(view: OrderView, edit: EditRequested) -> None:
     """Refuse added goods that the shipping policy would cancel at once, or that a custom step could not cover."""
     is_cancelling = require_placed(view).policy is ShippingPolicy.CANCEL_REMAINDER and not release_date(view)
@@ -228,9 +252,10 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
 
 
 def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
-    """Compare bundles unexpanded, because their recipes may have changed."""
+    """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
     same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "token", "paid_by", "notify"))
-    return same_fields and first.ordered_lines() == second.ordered_lines()
+    lines = [[structs.replace(line, digital=False) for line in edit.ordered_lines()] for edit in (first, second)]
+    return same_fields and lines[0] == lines[1]
 
 
 def _money(view: OrderView, amount: int) -> Money | None:

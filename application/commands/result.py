@@ -84,6 +84,7 @@ class AddedLine:
     sku: str
     quantity: int
     amount: int
+    digital: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -134,7 +135,7 @@ class Effect:
     out_of_stock: tuple[Units, ...] = ()
     """The added units that no warehouse has. The order's shipping policy applies to them."""
     changed_parcels: tuple[int, ...] = ()
-    """The parcels from which an edit removes units."""
+    """The parcels from which an edit removes units, or in which it completes a bundle."""
     revision: int | None = None
     """The revision of the order on which an edit is based."""
     incoming: tuple[IncomingChange, ...] = ()
@@ -186,7 +187,8 @@ class Effect:
         parts = [f"remove {text}" for text in removed]
         for line in self.added:
             price = format_money(Money(amount=line.amount, currency=total.currency))
-            parts.append(f"add {line.quantity} x {line.sku} for {price} as line {line.number}")
+            kind = " (digital, not shipped)" if line.digital else ""
+            parts.append(f"add {line.quantity} x {line.sku}{kind} for {price} as line {line.number}")
         parts += [f"{units.quantity} x {units.sku} out of stock" for units in self.out_of_stock]
         parts += [f"repack parcel {number}" for number in self.changed_parcels]
         return [*parts, f"based on revision {self.revision}", f"new total {format_money(total)}"]

@@ -18,7 +18,7 @@ from orderwright.application.commands.result import CommandResult, Effect, Statu
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
-from orderwright.application.shipping.pick_list import reason_not_to_ship
+from orderwright.application.shipping.pick_list import change_to_check, reason_not_to_ship
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
@@ -215,6 +215,8 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
         reason = "it is not on the pick list"
     if not reason and parcel.needs_repacking():
         reason = "its contents or its label changed after it was packed"
+    if not reason and (change := change_to_check(view, number)):
+        reason = f"its contents changed, so {change} if it is packed, and scan it on the Pack page"
     if reason:
         raise CommandRefused(f"{reason}; if it has already left, run: {single}")
     return True

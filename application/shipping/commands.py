@@ -132,7 +132,7 @@ class ShipParcel(WarehouseReport):
                 view, self._number(view), context, by=context.actor, tracking=self.tracking, carrier=self.carrier
             )
         parcel = departures.require_parcel(view, self._number(view))
-        require_bundles(view, self.lines, by_line(parcel.reportable_units()), "in the parcel")
+        require_bundles(view, self.lines, by_line(parcel.reportable_units() + view.order.edited_out), "in the parcel")
         return mark_shipped.report_shipment(
             view,
             self._number(view),
@@ -169,7 +169,8 @@ class ShipParcel(WarehouseReport):
         requested = as_units(earlier.before, self.lines) or (
             before.shipped_units() if before.has_left() else before.units or before.last_units
         )
-        return by_line(requested) == by_line(after.shipped_units())
+        current = mark_shipped.with_current_lines(earlier.after, number, requested)
+        return by_line(current) == by_line(after.shipped_units())
 
 
 @dataclass(frozen=True, kw_only=True)

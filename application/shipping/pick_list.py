@@ -14,11 +14,13 @@ from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.order_detail import order_events
 from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.surplus import owed_surplus
-from orderwright.domain.values import Address, Units, by_line
+from orderwright.domain.values import Address, Units, by_line, subtract_units
 
 if TYPE_CHECKING:
     from orderwright.domain.personal import Person
@@ -30,7 +32,8 @@ class PickListEntry(NamedTuple):
     """One parcel. `goods` holds (line, SKU, name, quantity). `to` is None if the address is redacted or erased.
 
     `bundles` holds the same for the parcel's bundles, followed by the line numbers of their components in `goods`.
-    `texts` holds (line, SKU, personalization). A bundle's text is on the bundle's line.
+    `texts` holds (line, SKU, personalization). A bundle's text is on the bundle's line. For `change`, see
+    `change_to_check`.
     """
 
     order_id: str
@@ -47,6 +50,7 @@ class PickListEntry(NamedTuple):
     paper_forms: int = 0
     texts: Sequence[tuple[int, str, str]] = ()
     gift_message: str = ""
+    change: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -119,6 +123,20 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
     return "the order is on hold" if view.order.holds else ""
 
 
+def change_to_check(view: OrderView, number: int) -> str:
+    """Say what staff must correct in a box that they may have packed before its parcel changed, if anything."""
+    parcel = view.fulfillments[number]
+    if parcel.has_left() or parcel.stood_down:
+        return ""
+    if parcel.needs_repacking():
+        surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
+    else:
+        surplus = questioned_units(view, number, "shortage", "removal")
+        lacking = questioned_units(view, number, "addition")
+    steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
+    return " and ".join(steps) or ("replace its label" if parcel.needs_repacking() else "")
+
+
 def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequence[Units] = ()) -> PickListEntry:
     """Describe a parcel. `goods` defaults to its contents."""
     parcel, placed = view.fulfillments[number], view.order.placed
@@ -152,6 +170,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
             if line.number in ordered and texts.get(line.number)
         ],
         gift_message=person.gift_message if person else "",
+        change=change_to_check(view, number),
     )
 
 

@@ -7,10 +7,12 @@ CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster 
 from datetime import datetime
 from typing import Literal
 
+from msgspec.structs import replace
+
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_origin, format_time, format_units
 from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
-from orderwright.domain.values import Money, Units, subtract_units
+from orderwright.domain.values import Money, Units, add_units, common_units, subtract_units
 
 COLLECTED = "collected"
 UNTRACKED = "untracked"
@@ -361,6 +363,31 @@ class UnitsAdded(TimelineEvent, frozen=True, kw_only=True):
         return f"{format_units(self.units)} added to the parcel"
 
 
+class UnitsRenumbered(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """After an edit, the same goods belong to other order lines. Each entry of `before` becomes that of `after`.
+
+    They are part of the parcel's contents or, with `were_removed`, of the units that had been removed from it. With
+    `outdates_label`, the label is replaced because it may declare the old prices to customs.
+    """
+
+    before: tuple[Units, ...]
+    after: tuple[Units, ...]
+    at: datetime
+    were_removed: bool = False
+    outdates_label: bool = False
+
+    def apply_to(self, units: tuple[Units, ...]) -> tuple[Units, ...]:
+        """Return `units` with the new line numbers."""
+        for old, new in zip(self.before, self.after, strict=True):
+            if moved := common_units([old], units):
+                units = add_units(subtract_units(units, moved), [replace(moved[0], line=new.line)])
+        return units
+
+    def summary(self) -> str:
+        pairs = zip(self.before, self.after, strict=True)
+        return ", ".join(f"{format_units([old])} moved from line {old.line} to line {new.line}" for old, new in pairs)
+
+
 class LabelOutdated(TimelineEvent, frozen=True, kw_only=True):
     """The parcel's contents changed, so its label is replaced, and a weight that staff entered no longer applies."""
 
@@ -560,6 +587,7 @@ FulfillmentEvent = (
     | ContentsConfirmed
     | UnitsRestored
     | UnitsAdded
+    | UnitsRenumbered
     | LabelOutdated
     | UnitsSplitOff
     | HandOverStarted

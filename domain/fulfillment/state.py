@@ -44,6 +44,7 @@ from orderwright.domain.fulfillment.events import (
     TrackingNamed,
     Undelivered,
     UnitsAdded,
+    UnitsRenumbered,
     UnitsRestored,
     UnitsSplitOff,
     UnitsTakenOut,
@@ -110,6 +111,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     due: datetime | None = None
     packed: tuple[Units, ...] = ()
     ready_for_pickup: bool = False
+    times_ready: int = 0
     stand_downs: int = 0
     leaving: bool = False
     sent_anyway: bool = False
@@ -253,6 +255,8 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             return _apply_restored(fulfillment, event)
         case UnitsAdded():
             return replace(fulfillment, units=add_units(fulfillment.units, event.units))
+        case UnitsRenumbered():
+            return _apply_renumbered(fulfillment, event)
         case LabelOutdated():
             details = replace(fulfillment.details, weight_g=0, size_cm=None) if fulfillment.details else None
             return replace(fulfillment, outdated=bool(fulfillment.tracking and fulfillment.followed), details=details)
@@ -297,7 +301,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case ParcelUnpacked():
             return replace(fulfillment, packed=(), repacked=len(fulfillment.checks))
         case ReadyForPickup(due=due):
-            return replace(fulfillment, ready_for_pickup=True, due=due)
+            return replace(fulfillment, ready_for_pickup=True, times_ready=fulfillment.times_ready + 1, due=due)
         case StandDownStarted(key=key, ordinal=ordinal, at=at):
             return replace(fulfillment, open="stand_down", open_key=key, open_since=at, stand_downs=ordinal)
         case PickWithdrawn():
@@ -376,6 +380,25 @@ def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillme
         intact=common_units(fulfillment.intact, missing),
         checks=tuple(checks),
     )
+
+
+def _apply_renumbered(fulfillment: Fulfillment, event: UnitsRenumbered) -> Fulfillment:
+    """Move everything that is known about the units to their new lines."""
+    causes = {"shortage", "removal"} if event.were_removed else {"addition"}
+    checks = [replace(c, units=event.apply_to(c.units)) if c.cause in causes else c for c in fulfillment.checks]
+    fulfillment = replace(fulfillment, packed=event.apply_to(fulfillment.packed), checks=tuple(checks))
+    if event.were_removed:
+        names = ("removed", "missing", "intact", "last_units")
+        return replace(fulfillment, **{name: event.apply_to(getattr(fulfillment, name)) for name in names})
+    details = fulfillment.details
+    if details:
+        customs = {entry.line: entry for entry in details.customs}
+        for old, new in zip(event.before, event.after, strict=True):
+            if old.line in customs:
+                customs.setdefault(new.line, replace(customs[old.line], line=new.line))
+        details = replace(details, customs=tuple(customs.values()))
+    outdated = fulfillment.outdated or event.outdates_label
+    return replace(fulfillment, units=event.apply_to(fulfillment.units), details=details, outdated=outdated)
 
 
 def _with_tracking(fulfillment: Fulfillment, tracking: str, carrier: str) -> Fulfillment:

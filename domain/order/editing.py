@@ -1,7 +1,7 @@
 """Business rules for editing an order. An edit cancels units and appends lines, so existing lines never change."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from datetime import datetime
 
 from msgspec import Struct
@@ -10,7 +10,7 @@ from msgspec.structs import asdict, replace
 from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.cancellation import open_units, select_units
-from orderwright.domain.order.events import Backorder, EditRequested, OrderEdited, SettledElsewhere
+from orderwright.domain.order.events import EditRequested, OrderEdited, OrderPlaced, SettledElsewhere
 from orderwright.domain.order.state import Order
 from orderwright.domain.values import OrderLine, Units, by_line, subtract_units
 
@@ -55,19 +55,23 @@ class NewLine(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def changed_lines(
-    order: Order, handed_over: frozenset[str], remove: Mapping[int, int], swaps: Sequence[Swap], add: Sequence[NewLine]
+    order: Order,
+    handed_over: frozenset[str],
+    remove: Mapping[int, int],
+    swaps: Sequence[Swap],
+    add: Sequence[NewLine],
+    stocked: Container[str] = (),
 ) -> tuple[tuple[Units, ...], tuple[OrderLine, ...]]:
     """Return the units that the edit cancels and the lines that it appends. Raises `CommandRefused`.
 
     The units may have shipped. A removed bundle appears as its components, and an appended one is not expanded yet.
+    `stocked` holds the new SKUs that a warehouse knows, which are therefore not digital.
     """
     placed = order.placed
     assert placed is not None  # noqa: S101 - only placed orders get commands
     lines, edit = placed.lines_by_number(), len(order.edits) + 1
     for number in {*remove, *(swap.line for swap in swaps)}:
         _require_own_line(lines, number)
-    if add and all(line.digital for line in lines.values()):
-        raise CommandRefused("the order has only digital goods, so nothing can be added for shipping", field="add")
     cancelled = by_line(as_ordered(placed.bundles, order.cancelled))
     unshipped = by_line(as_ordered(placed.bundles, open_units(order, handed_over)))
     removed, added = Counter(remove), list[OrderLine]()
@@ -75,10 +79,15 @@ def changed_lines(
         line = lines[swap.line]
         kept = line.quantity - cancelled[line.number] - removed[line.number]
         quantity = swap.quantity or max(unshipped[line.number] - removed[line.number], 0) or max(kept, 1)
-        added.append(_swapped(line, swap, kept, quantity, number=number, edit=edit))
+        swapped = _swapped(line, swap, kept, quantity, number=number, edit=edit)
+        added.append(swapped if swap.sku == line.sku else _as_other_product(swapped, swap, placed, stocked))
         removed[line.number] += quantity
     first = max(lines) + len(added) + 1
     added += [OrderLine(number=number, edit=edit, **asdict(line)) for number, line in enumerate(add, first)]
+    if all(line.digital for line in lines.values()) and not all(line.digital for line in added):
+        raise CommandRefused(
+            "the order has only digital goods, so nothing can be added for shipping", field="add" if add else "swap"
+        )
     for number, quantity in removed.items():
         if quantity > (kept := lines[number].quantity - cancelled[number]):
             raise CommandRefused(f"line {number} has {kept} unit(s) that are not cancelled or replaced")
@@ -104,14 +113,22 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int, **numbers: i
     swapped = replace(
         line,
         sku=swap.sku,
-        name=swap.name or (line.name if swap.sku == line.sku else ""),
+        name=swap.name or line.name,
         quantity=quantity,
         replaces=line.replaces or line.number,
-        weight_g=part(line.weight_g) if swap.sku == line.sku else 0,  # the settings give the new SKU's weight
-        **{name: part(getattr(line, name)) for name in ("amount", "tax", "discount", "share")},
+        **{name: part(getattr(line, name)) for name in ("amount", "tax", "discount", "share", "weight_g")},
         **numbers,
     )
     return swapped if swap.amount is None else replace(swapped, amount=swap.amount, tax=swap.tax, discount=0, share=0)
+
+
+def _as_other_product(line: OrderLine, swap: Swap, placed: OrderPlaced, stocked: Container[str]) -> OrderLine:
+    """Replace what describes the old product by what the order knows about the new SKU. The settings give the rest."""
+    known = next((other for other in reversed(placed.ordered_lines()) if other.sku == swap.sku), None)
+    if known is None:
+        return replace(line, name=swap.name, weight_g=0, digital=line.digital and swap.sku not in stocked)
+    weight_g = known.weight_g * line.quantity // known.quantity
+    return replace(line, name=swap.name or known.name, weight_g=weight_g, digital=known.digital)
 
 
 def is_possible(order: Order, edit: EditRequested, handed_over: frozenset[str]) -> bool:
@@ -121,12 +138,11 @@ def is_possible(order: Order, edit: EditRequested, handed_over: frozenset[str]) 
 
 
 def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: datetime) -> OrderEdited:
-    """Return the event that applies a possible edit. It removes units in the same sequence as a cancellation."""
+    """Return the event for a possible edit, which removes units as a cancellation does. `edit_goods` then keeps some."""
     placed = order.placed
     assert placed is not None  # noqa: S101 - it has an edit
     open_assignments = [item for item in order.assignments if item.fulfillment_id not in handed_over]
     selection = select_units(edit.units, order.to_plan(), order.backorders, open_assignments)
-    selection = replace(selection, backorders=_keep_queue_positions(order, selection.backorders, edit.lines))
     cancelled, removed = by_line(order.cancelled), by_line(edit.units)
     total = placed.total.amount + sum(line.amount for line in edit.lines)
     for line in placed.lines:
@@ -143,14 +159,25 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
     )
 
 
-def _keep_queue_positions(
-    order: Order, remaining: tuple[Backorder, ...], added: Sequence[OrderLine]
-) -> tuple[Backorder, ...]:
-    """Move a backorder that ends to an added line of the same SKU, so that a new price does not cost its position."""
-    waiting = {backorder.units.sku for backorder in remaining}
-    ended = {backorder.units.sku: backorder for backorder in order.backorders if backorder.units.sku not in waiting}
-    for line in added:
-        if backorder := ended.pop(line.sku, None):
-            units = Units(line=line.number, sku=line.sku, quantity=min(line.quantity, backorder.units.quantity))
-            remaining += (replace(backorder, units=units),)
-    return remaining
+def origins(placed: OrderPlaced) -> dict[int, int]:
+    """Map each line to the line that it stands for after all swaps. Lines with one origin share a personalization."""
+    lines = placed.lines_by_number()
+    ordered = {number: lines.get(line.bundle, line) for number, line in lines.items()}
+    return {number: line.replaces or line.number for number, line in ordered.items()}
+
+
+def pair_by_sku(
+    origin: Mapping[int, int], old: Sequence[Units], new: Sequence[Units], *, across_origins: bool = True
+) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+    """Return the `old` and the `new` units that have the same SKU, in pairs. Lines with one origin are paired first."""
+    unpaired_old, unpaired_new = by_line(old), by_line(new)
+    candidates = [(first, second) for first in old for second in new if first.sku == second.sku]
+    related = [(first, second) for first, second in candidates if origin[first.line] == origin[second.line]]
+    before, after = [], []
+    for first, second in related + candidates if across_origins else related:
+        if quantity := min(unpaired_old[first.line], unpaired_new[second.line]):
+            before.append(replace(first, quantity=quantity))
+            after.append(replace(second, quantity=quantity))
+            unpaired_old[first.line] -= quantity
+            unpaired_new[second.line] -= quantity
+    return tuple(before), tuple(after)

@@ -19,7 +19,7 @@ from orderwright.domain.personal import Note, Person, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 
 OptionalEmail = Literal["placed", "delayed"]
-EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "lost"]
+EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "out_of_stock", "lost"]
 HOLD_RULE_ACTOR = "hold_rule"
 
 
@@ -356,7 +356,7 @@ class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An edit cancelled `units` and appended `lines`. The risk is assessed again.
 
     `total` is the order's new total, and `settled` the part of the increase that the shop collected itself. For the
-    other fields, see `LinesCancelled`.
+    other fields, see `LinesCancelled`. `reduced` and `backorders` can include units of the appended lines.
     """
 
     number: int
@@ -381,6 +381,8 @@ class OrderEdited(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A requested edit was not applied. `code` is the gateway's reason for a failed payment."""
 
+    SCHEMA = 2
+
     number: int
     reason: EditRefusal
     at: datetime
@@ -391,6 +393,7 @@ class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
             "too_late": "the goods have shipped or were cancelled",
             "payment_failed": f"its payment failed ({self.code or 'wrong amount'})",
             "payment_changed": "the order's payment no longer covers it",
+            "out_of_stock": "goods that it adds are no longer in stock",
             "lost": "it was lost in a database restore",
         }[self.reason]
 

@@ -4,10 +4,10 @@ from datetime import datetime
 from typing import Literal
 
 from orderwright.domain.order import editing
-from orderwright.domain.order.events import EditRefusal, EditRequested
+from orderwright.domain.order.events import EditRefusal, EditRequested, HoldReason
 from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.capture_amounts import unused_credit, value_ordered, value_paid, value_remaining
-from orderwright.domain.process.custom_steps.progress import unrepeatable_step
+from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
 from orderwright.domain.process.order_view import OrderView, extend
 from orderwright.domain.process.payment_balance import (
     balance,
@@ -17,6 +17,8 @@ from orderwright.domain.process.payment_balance import (
 )
 from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.streams import order_stream
+
+_FRAUD_HOLDS = {HoldReason.HIGH_RISK_OF_FRAUD, HoldReason.PAYMENT_REVIEW}
 
 
 def revision(view: OrderView) -> int:
@@ -54,6 +56,15 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     if surcharge.status in {"started", "authorized"}:
         return "charge" if due <= surcharge.amount.amount else "payment_changed"
     return "payment_failed" if surcharge.code or surcharge.status == "captured" else "payment_changed"
+
+
+def payment_must_wait(view: OrderView) -> bool:
+    """Return whether the pending edit needs money, but the risk check, a fraud hold or a custom step comes first."""
+    order = view.order
+    if order.editing is None:
+        return False
+    is_held = any(hold.reason in _FRAUD_HOLDS for hold in order.holds.values())
+    return (is_held or order.risk is None or blocks(view, "authorize")) and next_action(view) == "charge"
 
 
 def checkout_tokens(view: OrderView, policy: Policy) -> list[str]:

@@ -4,8 +4,9 @@ from collections.abc import Sequence
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
-from orderwright.domain.bundles import require_whole
+from orderwright.domain.bundles import loose_components, require_whole
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import editing
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.allocation import create_parcel
@@ -23,7 +24,7 @@ from orderwright.domain.process.steps.departures import record_shipped, require_
 from orderwright.domain.process.steps.picking import units_in
 from orderwright.domain.process.warehouse_selection import WarehouseSetup
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.values import Units, add_units, common_units, subtract_units
 
 
 def report_shipment(  # noqa: PLR0913 - one argument per report field
@@ -41,8 +42,10 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     Raises `CommandRefused` if the report does not match the parcel.
     """
     parcel = require_parcel(view, number)
-    units = units_in(parcel.reportable_units(), units)
-    require_whole(require_placed(view).bundles, units, ". If a part was left out, reship or refund that part afterward")
+    bundles = require_placed(view).bundles
+    units = units_in(parcel.reportable_units(), with_current_lines(view, number, units))
+    in_bundles = subtract_units(units, loose_components(bundles, parcel.removed))  # an edit may have kept their rest
+    require_whole(bundles, in_bundles, ". If a part was left out, reship or refund that part afterward")
     changes: Changes = ()
     if parcel.has_left():
         _require_same_shipment(number, parcel, tracking, carrier, units)
@@ -53,6 +56,19 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     )
     changes += shipped
     return changes + _name_carrier(after(view, changes), number, context, by=by, carrier=carrier)
+
+
+def with_current_lines(view: OrderView, number: int, units: Sequence[Units]) -> Sequence[Units]:
+    """Translate the lines of a report that an edit has replaced by the same SKU, as on an older packing slip."""
+    parcel, origins = view.fulfillments[number], editing.origins(require_placed(view))
+    contents = () if parcel.stood_down else parcel.units
+    for known, across_origins in ((contents, False), (parcel.reportable_units(), True)):
+        replaced = common_units(view.order.edited_out, subtract_units(units, known))
+        before, current = editing.pair_by_sku(
+            origins, replaced, subtract_units(known, units), across_origins=across_origins
+        )
+        units = add_units(subtract_units(units, before), current) if before else units
+    return units
 
 
 def correct_tracking(

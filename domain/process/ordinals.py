@@ -40,6 +40,7 @@ class Email(NamedTuple):
 
 
 _ORDINALS_PER_RETURN = 10
+_READY_AGAIN = 200_000_000  # plus the number of applied edits
 
 # A parcel's `deliver` job 1 tracks it after it ships. `attention.sql` also treats all higher ordinals as label checks.
 _FIRST_POLL = 2
@@ -56,8 +57,15 @@ def return_email_ordinal(number: int, email: ReturnEmail) -> int:
     return Template.RETURN + number * _ORDINALS_PER_RETURN + email
 
 
+def ready_email_ordinal(edits: int) -> int:
+    """Return the ordinal of the email that a parcel is ready for pickup: the first one, or another after `edits`."""
+    return _READY_AGAIN + edits if edits else Template.READY_FOR_PICKUP
+
+
 def parse_email(ordinal: int) -> Email:
     """Return the email that a `notify` ordinal selects."""
+    if ordinal > _READY_AGAIN:
+        return Email(Template.READY_FOR_PICKUP, ordinal - _READY_AGAIN)
     if Template.RETURN < ordinal < Template.EDITED:
         number, email = divmod(ordinal - Template.RETURN, _ORDINALS_PER_RETURN)
         return Email(Template.RETURN, number, ReturnEmail(email))

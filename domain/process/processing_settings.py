@@ -29,6 +29,7 @@ class Policy(Struct, frozen=True, kw_only=True):
       pay again.
     - `sender`: how newly planned parcels are dispatched.
     - `warehouse_setups`: by ID, the warehouses that name their own service or have untracked stock.
+    - `sender_countries`: by warehouse ID, the country of the sender on its labels.
     - `letters`: the optional customer emails enabled for new orders.
     - `pick_within`: the time a warehouse has to ship a parcel.
     - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
@@ -54,6 +55,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     cancel_unpaid: bool = False
     sender: Sender = "carrier"
     warehouse_setups: Mapping[str, WarehouseSetup] = {}
+    sender_countries: Mapping[str, str] = {}
     letters: tuple[OptionalEmail, ...] = ()
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)

@@ -19,7 +19,14 @@ from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.ordinals import ReturnEmail, Template, email_ordinal, parse_email, return_email_ordinal
+from orderwright.domain.process.ordinals import (
+    ReturnEmail,
+    Template,
+    email_ordinal,
+    parse_email,
+    ready_email_ordinal,
+    return_email_ordinal,
+)
 from orderwright.domain.process.payment_balance import refunds_due
 from orderwright.domain.process.pending_calls import is_open
 from orderwright.domain.process.processing_settings import Policy
@@ -49,6 +56,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
     - Units that left unplanned replace unshipped units in the same way, before anything else ships or is cancelled.
     - So does an edit. It takes any second payment after the parcels have stopped, and before it changes anything.
+      That payment waits for the risk check, for fraud holds and for the custom steps before `authorize`.
     - The parcels of a `ship-complete` order wait while any of its units is missing.
     - An unfinished custom step stops the built-in step that it precedes, and all later ones.
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
@@ -251,6 +259,8 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _cancellation_jobs(view, SURPLUS, accepted + 1)
     elif order.cancelling:
         yield from _cancellation_jobs(view, 0, order.plans + len(order.cancelled_lines) + 1)
+    elif edits.payment_must_wait(view):
+        yield from _jobs_before_surcharge(view)
     elif order.editing:
         yield from _edit_jobs(view, order.editing.number)
     elif order.holds:
@@ -268,6 +278,15 @@ def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[Des
         yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
 
 
+def _jobs_before_surcharge(view: OrderView) -> Iterator[DesiredJob]:
+    """Yield the risk check, which an ordinary hold must not delay here, and the jobs of a stopped order."""
+    order = view.order
+    if order.risk is None and HoldReason.RECOVERY not in order.holds:
+        yield _job(view, Step.RISK, 0, order.changes + 1)
+    if order.holds or blocks(view, "authorize"):
+        yield from _hold_jobs(view)
+
+
 def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
     """Yield the jobs of a cancellation, but start the edit's payment in place of the last one if it needs money."""
     if (surcharge := view.payment.surcharges.get(number)) and not surcharge.is_settled():
@@ -283,7 +302,8 @@ def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
 def _unsettled_surcharge_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the next call of each edit's payment. A cancellation comes first, because it decides what is due."""
     for number, surcharge in view.payment.surcharges.items():
-        if not surcharge.is_settled() and (surcharge.open or not view.order.cancelling):
+        must_wait = view.order.cancelling or (number == len(view.order.edits) and edits.payment_must_wait(view))
+        if not surcharge.is_settled() and (surcharge.open or not must_wait):
             yield _job(view, Step.SURCHARGE, number, surcharge.calls + (surcharge.open is None))
 
 
@@ -500,7 +520,7 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         for number, parcel in parcels
         if parcel.handed_over and (parcel.tracking or parcel.buys_label())
     ]
-    emails += [(n, Template.READY_FOR_PICKUP) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
+    emails += [(n, _ready_email(view, parcel)) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
     if (placed := view.order.placed) is not None and placed.letters:
         emails += _optional_emails(view, placed.letters)
     if cancellations := view.order.cancellations:
@@ -515,6 +535,12 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         key = (Step.NOTIFY, part, template)
         if key not in view.process.done and key not in view.process.failed:
             yield _job(view, Step.NOTIFY, part, template)
+
+
+def _ready_email(view: OrderView, parcel: Fulfillment) -> int:
+    """Return the email's ordinal. A parcel that is prepared again gets a new email after each edit."""
+    applied = sum(edit.status == "applied" for edit in view.order.edits)
+    return ready_email_ordinal(applied if parcel.times_ready > 1 else 0)
 
 
 def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:

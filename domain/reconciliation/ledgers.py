@@ -213,6 +213,9 @@ class StockReconciler:
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=add_units(parcel.units, units))
                 self.used_streams.update(stock_stream(parcel.warehouse, item.sku) for item in units)
+            case fulfillments.UnitsRenumbered(were_removed=False):
+                parcel = self.parcels[entity_id]
+                self.parcels[entity_id] = structs.replace(parcel, units=event.apply_to(parcel.units))
             case FulfillmentPlanned() | LinesCancelled() | AssignmentExtended() | OrderEdited():
                 self._set_backorders(entity_id, event)
             case OrderClosed():

@@ -140,6 +140,7 @@ def policy(settings: Settings) -> Policy:
         letters=settings.optional_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
         warehouse_setups=warehouse_setups(settings),
+        sender_countries={name: sender.country for name, sender in settings.ship_from.items()},
         pick_within=timedelta(seconds=settings.pick_within_s),
         return_window=timedelta(days=settings.return_window_days),
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),

@@ -68,7 +68,8 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
 
 def _special(entry: "PickListEntry") -> str:
     """Describe what the packer must not overlook."""
-    parts = ["EXPRESS"] if entry.service == "express" else []
+    parts = [f"CHANGED: if it is packed, {entry.change}"] if entry.change else []
+    parts += ["EXPRESS"] if entry.service == "express" else []
     parts += [f"BUNDLE {quantity} x {sku}" for _, sku, _, quantity, _ in entry.bundles]
     parts += [f'PERSONALIZED {sku}: "{text}"' for _, sku, text in entry.texts]
     return "; ".join([*parts, f'GIFT: "{entry.gift_message}"'] if entry.gift_message else parts)

@@ -25,10 +25,21 @@ def bundles_stay_whole(evidence: Evidence) -> Findings:
             continue
         yield from ((order_id, problem) for bundle in placed["bundles"] for problem in _expansion(placed, bundle))
         components = {line for bundle in placed["bundles"] for line in _recipe(bundle)}
+        split: set[int] = set()
         for event in events:
+            if event.type == "UnitsRenumbered":
+                split |= _bundles_of(placed, [*event.data["before"], *event.data["after"]])
             for units in _unit_sets(event):
+                if event.type in ("UnitsTakenOut", "UnitsAdded", "SentAnyway"):  # the rest stayed in the parcel
+                    units = [item for item in units if item["line"] not in split]  # noqa: PLW2901
                 if loose := sorted(as_ordered(placed, by_line(units)).keys() & components):
                     yield order_id, f"partial: {event.type} at {event.position} has loose units of lines {loose}"
+
+
+def _bundles_of(placed: Row, units: list[Row]) -> set[int]:
+    """Return all component lines of the bundles that these units belong to."""
+    recipes = [_recipe(bundle).keys() for bundle in placed["bundles"]]
+    return {line for recipe in recipes if recipe & by_line(units).keys() for line in recipe}
 
 
 def ordered_lines(placed: Row) -> list[Row]:
@@ -79,6 +90,8 @@ def _unit_sets(event: Event) -> Iterator[list[Row]]:
     data = event.data
     if event.type in _MOVES_UNITS:
         yield data.get("units", [])
+    if event.type == "OrderEdited":
+        yield from (assignment["units"] for assignment in data.get("reduced", []))
     if event.type in ("FulfillmentPlanned", "LinesCancelled", "AssignmentExtended"):
         yield [backorder["units"] for backorder in data.get("backorders", [])]
         yield from (assignment["units"] for assignment in (*data.get("assignments", []), *data.get("reduced", [])))

@@ -158,6 +158,16 @@ def _requires_assignment(event: Event, model: OrderModel, positions: Positions) 
         yield "is not in the plan"
 
 
+def _requires_same_goods(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    """Check that only units of the parcel that an edit cancelled get another line, and that their SKUs stay."""
+    parcel, before, after = model.parcel_of(event), event.data["before"], event.data["after"]
+    known = parcel.removed if event.data.get("were_removed") else by_line(parcel.units)
+    if by_line(before) - (known & model.edited_out):
+        yield "renumbers units that no edit took from the parcel"
+    if [(item["sku"], item["quantity"]) for item in before] != [(item["sku"], item["quantity"]) for item in after]:
+        yield "changes the goods"
+
+
 def _requires_completion(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     """Check that an order closes with every unit delivered or cancelled, and with the matching outcome."""
     active = model.active_parcels()
@@ -199,6 +209,7 @@ _RULES: dict[str, Callable[[Event, OrderModel, Positions], Iterator[str]]] = {
     "ShipmentAccepted": _requires_assignment,
     "UnitsRestored": _requires_assignment,
     "UnitsAdded": _requires_assignment,
+    "UnitsRenumbered": _requires_same_goods,
     "OrderEdited": _requires_editable_units,
     "OrderClosed": _requires_completion,
     "OutcomeCorrected": _requires_completion,

@@ -323,6 +323,15 @@ def _units_added(model: OrderModel, event: Event) -> None:
     parcel.units, parcel.outdated_label = _add_units(parcel.units, event.data["units"]), parcel.own_label
 
 
+def _units_renumbered(model: OrderModel, event: Event) -> None:
+    parcel, before, after = model.parcel_of(event), event.data["before"], event.data["after"]
+    if event.data.get("were_removed"):
+        parcel.removed = parcel.removed - by_line(before) + by_line(after)
+    else:
+        parcel.units = _add_units(_subtract_units(parcel.units, _add_units([], before)), after)
+        parcel.outdated_label |= event.data.get("outdates_label", False)
+
+
 def _units_taken_out(model: OrderModel, event: Event) -> None:
     """Earlier releases, which had no edits, kept the label after a partial cancellation."""
     _units_removed(model, event)
@@ -547,6 +556,7 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "LabelPurchased": _label_purchased,
     "LabelOutdated": _label_outdated,
     "UnitsAdded": _units_added,
+    "UnitsRenumbered": _units_renumbered,
     "PickStarted": _deadline_set,
     "ReadyForPickup": _deadline_set,
     "PickAccepted": _set_parcel_state("picking"),

@@ -310,6 +310,7 @@ def _with_late_reports(table: Table) -> Table:
     """Add checks, packing, and the reports that amend a parcel which has left. `_fulfillment_rules` restricts them."""
     for state in set(table.values()):
         table |= {(state, event): state for event in ("CheckRequested", "ParcelPacked", "ParcelUnpacked")}
+        table[state, "UnitsRenumbered"] = state
         stage, comma, label = state.partition(",")
         if stage in {"gone", "collected", "delivered", "undelivered", "down", "owed", "refunding"}:
             table |= {(state, event): state for event in ("SentAnyway", "ContentsConfirmed", "TrackingCorrected")}

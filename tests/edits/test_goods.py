@@ -15,7 +15,7 @@ from orderwright.application.intake.accept import AlreadyKnown, Intake
 from orderwright.application.queries.order_detail import order_events
 from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain import outside
-from orderwright.domain.order import Service, ShippingPolicy
+from orderwright.domain.order import HoldReason, Service, ShippingPolicy
 from orderwright.domain.personal import Person
 from orderwright.domain.process.order_problems import Kind, order_items
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -199,6 +199,8 @@ def test_a_store_pickup_is_prepared_again_and_cannot_be_collected_meanwhile(shop
         shop.do(c.MarkCollected("o1"))
     shop.work()
     assert not shop.view("o1").fulfillments[1].ready_for_pickup
+    shop.ship(outcome=None)
+    assert [mail["template"] for mail in shop.ledger("mails")].count("ready_for_pickup") == 2
     assert (pick_list(shop), finish(shop)) == ({1: {"cup": 3, "big-pot": 1}}, ("delivered", TOTAL))
 
 
@@ -232,12 +234,12 @@ def test_the_forecast_for_a_pickup_counts_only_its_store(shop):
     assert forecast(shop, swap=VASE) == {"vase": 1}
 
 
-def test_the_forecast_counts_released_units_unless_another_order_waits_for_them(shop):
+def test_the_forecast_counts_the_units_that_the_order_keeps_also_if_another_order_waits_for_them(shop):
     cheaper = [c.Swap(line=2, sku="pot", amount=2500)]
     shop.submit()
     assert forecast(shop, swap=cheaper) == {}
     shop.submit("o2")
-    assert forecast(shop, swap=cheaper) == {"pot": 1}
+    assert forecast(shop, swap=cheaper) == {}
 
 
 # --- warehouse services ---
@@ -322,6 +324,39 @@ def test_a_step_that_only_waits_is_repeated_for_added_units_but_not_for_fewer(op
     assert (shop.statuses(), pick_list(shop)) == (["waiting"], {})
     shop.do(c.CompleteStep("o1", name="approval"))
     assert pick_list(shop) == {1: {"cup": 2, "big-pot": 1}}
+
+
+@pytest.mark.parametrize("has_started", [False, True])
+def test_the_payment_of_an_edit_waits_for_a_step_before_the_authorization(open_shop, has_started):
+    shop = open_shop(StepShop)
+    shop.add_step("approval", "authorize", run=None, undo=None, timeout=timedelta(days=1))
+    (shop.submit if has_started else shop.place)("o1")
+    edit(shop, add=LID, payment=TOKEN)
+    assert (shop.statuses(), shop.amounts("authorizations")) == (["waiting"], [])
+    shop.do(c.CompleteStep("o1", name="approval"))
+    assert (shop.view("o1").order.edits[0].status, shop.amounts("captures")) == ("applied", [700])
+
+
+@pytest.mark.parametrize("is_assessed", [False, True])
+@pytest.mark.parametrize(("decision", "captured"), [(c.ReleaseOrder, [700]), (c.CancelOrder, [])])
+def test_the_payment_of_an_edit_waits_for_a_fraud_review(shop, is_assessed, decision, captured):
+    shop.world.services.behave(review_share=1)
+    (shop.submit if is_assessed else shop.place)("o1")
+    edit(shop, add=LID, payment=TOKEN)
+    assert (list(shop.view("o1").order.holds), shop.amounts("authorizations")) == (["HIGH_RISK_OF_FRAUD"], [])
+    shop.do(decision("o1"))
+    assert (shop.view("o1").order.editing, shop.amounts("captures")) == (None, captured)
+
+
+def test_a_fraud_hold_stops_the_capture_of_an_edit_and_its_timer_still_runs(shop):
+    shop.submit()
+    hold = c.HoldOrder("o1", reason=HoldReason.HIGH_RISK_OF_FRAUD, until=shop.store.now() + timedelta(days=1))
+    shop.world.after_call[outside.AuthorizePayment] = lambda: shop.handler.execute(hold, actor="staff")
+    edit(shop, add=LID, payment=TOKEN)
+    shop.store.clock.advance(timedelta(days=1))
+    shop.work()
+    assert (shop.view("o1").order.closed, shop.amounts("captures")) == ("cancelled", [])
+    assert sorted(shop.amounts("voids")) == [700, TOTAL]
 
 
 def test_a_when_function_adds_a_step_for_the_new_contents(open_shop):

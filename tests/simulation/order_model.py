@@ -88,6 +88,7 @@ class Order:
 
     placed: Any = None
     edits: Edits = field(default_factory=Edits)
+    renumbered: set[int] = field(default_factory=set)
     holds: set[str] = field(default_factory=set)
     cancelling: bool = False
     partial_cancel: bool = False
@@ -158,7 +159,7 @@ def apply(order: Order, stream: str, event: Any) -> None:
     order.edits.observe(name, event)
     _HANDLERS[name](order, stream.partition("-")[2], event)
     if order.placed and order.placed.bundles and type(event).__name__ in _MOVES_UNITS:
-        _require_whole_bundles(order, event.units)
+        _require_whole_bundles(order, event.units, may_be_split=name in ("UnitsTakenOut", "UnitsAdded", "SentAnyway"))
 
 
 _MOVES_UNITS = {
@@ -167,8 +168,10 @@ _MOVES_UNITS = {
 }
 
 
-def _require_whole_bundles(order: Order, units: Any) -> None:
+def _require_whole_bundles(order: Order, units: Any, *, may_be_split: bool) -> None:
     for bundle in order.placed.bundles:
+        if may_be_split and order.renumbered.intersection(bundle.numbers()):
+            continue  # an edit kept the rest of the bundle in the parcel
         counts = {
             sum(item.quantity for item in units if item.line == line) / part.quantity
             for line, part in enumerate(bundle.components, bundle.first)
@@ -634,6 +637,13 @@ def _units_added(order: Order, name: str, event: Any) -> None:
     parcel.units, parcel.outdated = dict(Counter(parcel.units) + _by_sku(event.units)), bool(parcel.tracking)
 
 
+def _units_renumbered(order: Order, name: str, event: Any) -> None:
+    require(_by_sku(event.before) == _by_sku(event.after), "renumbered units changed their SKU")
+    order.renumbered |= {units.line for units in (*event.before, *event.after)}
+    if event.outdates_label:
+        _label_outdated(order, name, event)
+
+
 def _label_outdated(order: Order, name: str, _: Any) -> None:
     parcel = order.parcels[name]
     require(parcel.state == "labeled" and not parcel.pending_key, f"label outdated while {parcel.state}")
@@ -752,6 +762,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "Delivered": _delivered,
     "UnitsTakenOut": _units_cancelled,
     "UnitsAdded": _units_added,
+    "UnitsRenumbered": _units_renumbered,
     "LabelOutdated": _label_outdated,
     "ShortPicked": _units_removed,
     "StoodDown": _parcel_cancelled,

@@ -68,7 +68,7 @@ class EditedOrder(OrderPayload, frozen=True):
 
 
 class RefusedEdit(OrderPayload, frozen=True):
-    """`reason` is `too_late`, `payment_failed` or `payment_changed`."""
+    """`reason` is `too_late`, `payment_failed`, `payment_changed` or `out_of_stock`."""
 
     order_id: str
     edit: int

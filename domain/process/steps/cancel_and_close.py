@@ -18,15 +18,17 @@ from orderwright.domain.process.steps.context import (
     parcel_stock,
 )
 from orderwright.domain.process.steps.custom_steps import time_out
+from orderwright.domain.process.steps.edit_goods import stock_to_edit
 from orderwright.domain.process.steps.edits import finish_edit
 from orderwright.domain.process.steps.surplus_acceptance import accept_owed
 from orderwright.domain.process.warehouse_selection import Warehouse
 
 
-def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[str]:
-    """Return the stock streams of the order's backorders and unshipped parcels."""
+def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
+    """Return the stock streams of the order's backorders, its unshipped parcels and its pending edit."""
     open_parcels = [n for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)]
-    return backordered_stock(view).union(*(parcel_stock(view, number) for number in open_parcels))
+    streams = backordered_stock(view) | stock_to_edit(view, warehouses)
+    return streams.union(*(parcel_stock(view, number) for number in open_parcels))
 
 
 def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:

@@ -10,6 +10,7 @@ from orderwright.domain.process.steps import (
     allocation,
     cancel_and_close,
     custom_steps,
+    edit_goods,
     edits,
     manual_responses,
     notifications,
@@ -274,6 +275,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         dependency="payment",
         begin=edits.begin_surcharge,
         conclude=edits.conclude_surcharge,
+        stock_to_begin=edit_goods.stock_to_edit,
         runs_while_blocked=True,
         failure_blocks_order=False,  # the pending edit stops the parcels
         manual=ManualResolution(

@@ -10,9 +10,10 @@ from collections.abc import Sequence
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
+from orderwright.domain.bundles import loose_components
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import HoldReason
+from orderwright.domain.order import HoldReason, editing
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.goods_checks import CONTENT_CAUSES, left_with_unknown_contents, questioned_units
 from orderwright.domain.process.order_view import OrderView
@@ -26,8 +27,10 @@ from orderwright.domain.process.steps.context import (
     on_stock,
     parcel_stock,
     request_check,
+    require_placed,
     take_sku,
 )
+from orderwright.domain.process.surplus import owed_surplus
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, common_units, subtract_units
 
@@ -51,6 +54,13 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     `units` is everything that left, which includes the planned contents. It defaults to the parcel's latest contents.
     """
     parcel = require_parcel(view, number)
+    if moved := _move_to_successors(view, _unplanned_units(parcel, units), number, context):
+        changes = on_fulfillment(view, number, fulfillments.Record(event=moved))
+        units = moved.apply_to(tuple(units))
+        shipment = record_shipped(
+            after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
+        )
+        return changes + shipment
     if not parcel.needs_label() and tracking == pickup_reference(view, number):
         tracking = ""  # the warehouse service repeated the value from the request
     unplanned = _unplanned_units(parcel, units)
@@ -90,6 +100,24 @@ def _unplanned_units(parcel: fulfillments.Fulfillment, reported: Sequence[Units]
     if parcel.has_left():
         return subtract_units(reported, parcel.shipped_units())
     return tuple(reported or parcel.last_units) if parcel.stood_down else subtract_units(reported, parcel.units)
+
+
+def _move_to_successors(
+    view: OrderView, unplanned: Sequence[Units], number: int, context: Context
+) -> fulfillments.UnitsRenumbered | None:
+    """Give unplanned units the line that later edits made of theirs, if the order still has to ship that SKU."""
+    if not (unplanned and view.order.edited_out):
+        return None
+    placed = require_placed(view)
+    to_ship = open_units(view.order, view.handed_over() | {fulfillment_id(view.order_id, number)})
+    replaced = common_units(subtract_units(unplanned, to_ship), view.order.edited_out)
+    covered = [*unplanned, *(item for units in owed_surplus(view).values() for item in units)]
+    origins, successors = editing.origins(placed), subtract_units(to_ship, covered)
+    matched = editing.pair_by_sku(origins, replaced, successors, across_origins=False)[1]
+    whole = subtract_units(matched, loose_components(placed.bundles, matched))
+    before, current = editing.pair_by_sku(origins, replaced, whole, across_origins=False)
+    moved = fulfillments.UnitsRenumbered(before=before, after=current, were_removed=True, at=context.now)
+    return moved if before else None
 
 
 def _ship_allocated(view: OrderView, number: int, by: str, context: Context) -> Changes:

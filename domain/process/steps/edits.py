@@ -4,13 +4,12 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import editing
-from orderwright.domain.order.events import EditRefused
+from orderwright.domain.order.events import EditRefused, HoldReason
 from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, key_of
 from orderwright.domain.process import edits
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.allocation import end_plans
+from orderwright.domain.process.steps import edit_goods
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -23,14 +22,15 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.payment_sync import request_sync
 from orderwright.domain.streams import order_stream, payment_stream
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, subtract_units
 
 NOT_PAID_IN_TIME = "not_paid_in_time"
 
 
 def finish_edit(view: OrderView, context: Context) -> Changes:
     """Apply the pending edit to the order, its parcels and the stock, or refuse all of it."""
-    edit, action, stream = view.order.editing, edits.next_action(view), order_stream(view.order_id)
+    edit, stream = view.order.editing, order_stream(view.order_id)
+    action = "out_of_stock" if _has_lost_stock(view, context) else edits.next_action(view)
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
     is_unread = surcharge is None and edit.token.startswith(context.policy.paid_before)
@@ -39,8 +39,18 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
         code = surcharge.code if surcharge and action == "payment_failed" else ""
         refused = EditRefused(number=edit.number, reason=action, code=code, at=context.now)
         return ((stream, (refused,)), *_refund(view, surcharge, context), *sync)
-    changes: Changes = ((stream, (editing.apply(view.order, edit, view.handed_over(), context.now),)),)
-    return changes + end_plans(view, changes, context) + sync
+    return edit_goods.apply(view, edit, context) + sync
+
+
+def _has_lost_stock(view: OrderView, context: Context) -> bool:
+    """Return whether the pending edit could go on, but more of its goods are missing than its request reported.
+
+    After a restore, the recorded stock proves nothing, and the edit may already have been applied.
+    """
+    edit = view.order.editing
+    if edit is None or HoldReason.RECOVERY in view.order.holds or edits.next_action(view) not in {"apply", "charge"}:
+        return False
+    return bool(subtract_units(edit_goods.preview(view, edit, context).out_of_stock, edit.out_of_stock))
 
 
 def _refund(view: OrderView, surcharge: Surcharge | None, context: Context) -> Changes:
@@ -60,7 +70,13 @@ def _refund(view: OrderView, surcharge: Surcharge | None, context: Context) -> C
 def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Authorize the payment, then capture it, or void it if the edit can no longer be applied."""
     edit, surcharge = view.order.edits[key.part - 1].request, view.payment.surcharges.get(key.part)
-    changes = () if surcharge and surcharge.open else _record(view, _start(view, key.part, surcharge, context))
+    changes: Changes = ()
+    if not (surcharge and surcharge.open):
+        if view.order.editing == edit and _has_lost_stock(view, context):
+            changes = finish_edit(view, context)
+            if surcharge is None:
+                return StepResult(changes=changes)
+        changes += _record(view, _start(after(view, changes), key.part, surcharge, context))
     surcharge = after(view, changes).payment.surcharges[key.part]
     call = surcharge.open_key
     request: outside.Request

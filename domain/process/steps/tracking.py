@@ -52,6 +52,8 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
         raise unexpected_response(key, response)
     if is_label_check(key.ordinal):
         return _conclude_label_check(view, key, response, context)
+    if _may_have_left_with_old_label(view.fulfillments[key.part], response, context):
+        return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
     at = max(response.at, view.fulfillments[key.part].left_at or response.at)  # no outcome precedes the hand-over
     match response.status:
         case "voided":  # the carrier may still deliver the parcel
@@ -64,6 +66,15 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
             return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=at)))
         case fate:
             return StepResult(changes=on_box(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
+
+
+def _may_have_left_with_old_label(
+    parcel: fulfillments.Fulfillment, response: outside.ParcelStatus, context: Context
+) -> bool:
+    """Return whether staff shipped a relabeled parcel `Policy.unheard_of` ago, and its new label was never scanned."""
+    was_relabeled = parcel.created is not None and parcel.created.sender == "person" and parcel.label_refunds > 0
+    is_overdue = parcel.left_at is not None and context.now >= parcel.left_at + context.policy.unheard_of
+    return was_relabeled and is_overdue and response.status in {"in_transit", "voided"} and not response.scanned
 
 
 def tracking_interval(in_transit: timedelta) -> timedelta:

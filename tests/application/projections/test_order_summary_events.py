@@ -25,7 +25,7 @@ IGNORED = {
     *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     *("LabelVoided", "ParcelDetailsSet", "CheckRequested", "ContentsConfirmed", "ParcelPacked", "ParcelUnpacked"),
-    *("EditRequested", "EditRefused", "LabelOutdated", "DelayEmailPrepared"),
+    *("EditRequested", "EditRefused", "LabelOutdated", "UnitsRenumbered", "DelayEmailPrepared"),
     *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
     *("CallNotDone", "OperationNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),
 }
