@@ -16,6 +16,7 @@ from orderwright.domain.fulfillment.events import (
     ShipmentAccepted,
     TrackingCorrected,
     UnitsAdded,
+    UnitsRenumbered,
     UnitsRestored,
 )
 from orderwright.domain.shipping import CustomsEntry, Size
@@ -155,6 +156,7 @@ class Record(Struct, frozen=True, kw_only=True):
         | TrackingCorrected
         | UnitsRestored
         | UnitsAdded
+        | UnitsRenumbered
         | LabelOutdated
         | ParcelPacked
         | ParcelUnpacked

@@ -107,12 +107,12 @@ def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -
         return ()
     joined = fulfillments.UnitsAdded(units=change.added, at=context.now)
     changes = on_fulfillment(view, change.number, fulfillments.Record(event=joined))
-    changes += allocation._outdate_label(view, change.number, context)
+    changes += allocation._outdate_label(view, change.number, context)  # noqa: SLF001
     if view.fulfillments[change.number].is_untracked():
         return changes
     parcel_id = fulfillment_id(view.order_id, change.number)
     added = orders.Assignment(fulfillment_id=parcel_id, warehouse=change.warehouse, units=change.added)
-    return changes + allocation._allocate_stock(view, added, context, additional=True)
+    return changes + allocation._allocate_stock(view, added, context, additional=True)  # noqa: SLF001
 
 
 def _declares_prices(view: OrderView, change: ParcelChange, context: Context) -> bool:
@@ -127,7 +127,7 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     event = editing.apply(view.order, edit, view.handed_over(), context.now)
     edited = replace(view, order=orders.evolve(view.order, event))
     needed = allocation.split_physical_and_digital(edited.order)[0]
-    warehouses = allocation._candidates(edited, needed if edit.lines else (), context)
+    warehouses = allocation._candidates(edited, needed if edit.lines else (), context)  # noqa: SLF001
     remaining = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     available = _available(edited, edit, warehouses, Quantities(), context)
     released, parcels, reduced = Quantities(), [], []

@@ -7,6 +7,7 @@ from orderwright.application.commands.orders import CancelOrder, HoldOrder
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.commands import DismissItem
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import Policy
@@ -115,6 +116,7 @@ def test_a_change_between_the_plan_and_the_shipment_stops_the_parcel(shop):
         shop.handler.execute(command, actor="test")
     drive(shop, lambda: shop.closed("gone") and shop.view("less").order.cancelled, wake_ready_jobs=True)
     await_pick_list(shop, 1, "less")
+    shop.handler.execute(DismissItem("less", item="check-1-1", note="repacked"), actor="test")
     for plan, reason in zip(plans, ("on hold", "was cancelled", "changed since the preview"), strict=True):
         with pytest.raises(CommandRefused, match=reason):
             shipper.ship(plan)
