@@ -17,6 +17,7 @@ class TransferHistory:
 
     def __init__(self, delivery: str, commands: Sequence[StockCommand], context: StockContext) -> None:
         self._delivery = delivery
+        self._stock = context.stock
         self.announcements = context.store.stock.announcements(delivery)
         self._transfers = defaultdict[str, list[Transfer]](list)
         skus = {command.sku for command in commands}
@@ -48,8 +49,9 @@ class TransferHistory:
 
     def find(self, command: StockCommand) -> Transfer | None:
         """Return the transfer whose units the command's warehouse gets. Raises `CommandRefused` if that is unclear."""
-        announced = self.announcements.get(command.stream())
-        if (announced and not announced.origin) or self._received_earlier[command.stream(), self._delivery] > 0:
+        stream = command.stream()
+        announced = self._stock[stream].incoming.get(self._delivery) or self.announcements.get(stream)
+        if (announced and not announced.origin) or self._received_earlier[stream, self._delivery] > 0:
             return None  # a supplier uses the same ID
         transfers = self._transfers[command.sku]
         unfinished = [transfer for transfer in transfers if transfer.unreceived()]

@@ -122,7 +122,7 @@ def test_stock_is_counted_expected_and_transferred(shop):
     Path("stock.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,97\n", encoding="utf-8")
     preview, nightly = ORDERS.shell_blocks_under("Count stock")[0].splitlines()
     shop.run(f"{preview}\n{nightly.replace('10m', '0s')}")
-    [block] = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
+    block, _ = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
     assert "T-1" in shop.run(block.replace("\n\n", "\n").replace("2027", str(datetime.now(UTC).year + 1)))
     levels = {
         (row["warehouse"], row["sku"]): (row["on_hand"], row["incoming"]) for row in shop.shell.json("stock", "show")
@@ -133,6 +133,22 @@ def test_stock_is_counted_expected_and_transferred(shop):
         ("MAIN", "CUP-BLUE"): (90, 0),
         ("LEEDS", "CUP-BLUE"): (9, 0),
     }
+
+
+def test_a_mistyped_receipt_is_corrected(shop):
+    def levels():
+        [row] = shop.shell.json("stock", "show", "--sku", "CUP-GREEN")
+        return row["on_hand"], row["incoming"]
+
+    year = str(datetime.now(UTC).year + 1)
+    announce = f"stock expect MAIN CUP-GREEN 100 --delivery PO-8 --date {year}-03-01"
+    shop.run(f"{announce}\nstock receive MAIN CUP-GREEN 100 --delivery PO-8")
+    _, block = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
+    shop.run(block.replace("2027", year))
+    shop.run(announce)  # importing the purchase orders again changes nothing
+    assert levels() == (10, 90)
+    shop.run("stock receive MAIN CUP-GREEN 90 --delivery PO-8-rest")
+    assert levels() == (100, 0)
 
 
 def test_a_return_label_is_saved_as_a_file(shop):

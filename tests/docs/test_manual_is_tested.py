@@ -32,7 +32,7 @@ TESTED = {
     "docs/how-to/external-services.md": (3, "docs/test_incoming_webhooks.py"),
     "docs/how-to/http-api.md": (2, "docs/test_development_server.py", "docs/test_type_checks.py"),
     "docs/how-to/import-shop-exports.md": (2, "docs/test_shop_examples.py", "entrypoints/cli/test_submit_exports.py"),
-    "docs/how-to/manage-orders.md": (12, "docs/test_how_to_guides.py", "docs/test_back_office.py"),
+    "docs/how-to/manage-orders.md": (13, "docs/test_how_to_guides.py", "docs/test_back_office.py"),
     "docs/how-to/outgoing-webhooks.md": (3, "docs/test_development_server.py"),
     "docs/how-to/python-client.md": (8, "docs/test_python_client.py", "docs/test_application_testing.py"),
     "docs/how-to/returns.md": (4, "docs/test_back_office.py"),

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.queries.goods_reconciliation import reconcile_transfers
 from orderwright.domain.errors import CommandRefused, NotFound
 from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.support.shop import drive
@@ -85,6 +86,18 @@ def test_the_rest_of_a_transfer_is_lost_or_returned(shop, lost, on_hand):
         do(shop, c.CancelIncomingStock("north", "cup", delivery="t1", lost=lost))
     do(shop, c.CancelIncomingStock("south", "cup", delivery="t1", lost=lost))
     assert (shop.stock().on_hand, shop.stock("cup", "south").on_hand, outstanding(shop, "south")) == (on_hand, 3, {})
+
+
+def test_a_transfer_that_comes_back_or_is_found_is_booked_once(shop):
+    shop.receive("cup", 10)
+    do(shop, TRANSFER)
+    back = c.ReceiveStock("north", "cup", 2, delivery="t1")
+    assert [do(shop, back).status for _ in range(2)] == ["applied", "duplicate"]
+    assert (shop.stock().on_hand, outstanding(shop, "south")) == (7, {"t1": 3})
+    do(shop, c.CancelIncomingStock("south", "cup", delivery="t1", lost=True))
+    do(shop, c.ReceiveStock("south", "cup", 3, delivery="t1"))
+    assert (shop.stock().on_hand, shop.stock("cup", "south").on_hand) == (7, 3)
+    assert list(reconcile_transfers(shop.store)) == []
 
 
 def test_a_transfer_cannot_reuse_a_delivery_id_at_its_destination(shop):

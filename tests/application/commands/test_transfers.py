@@ -167,6 +167,12 @@ def test_a_supplier_can_use_the_id_of_a_transfer_at_another_warehouse(sent):
     assert (levels(sent), sent.violations()) == ((10, 0, 5, 10), [])
 
 
+def test_a_supplier_can_use_the_id_of_a_cancelled_transfer(sent):
+    cancel(sent, lost=False)
+    sent.do(c.ExpectStock("south", "cup", 5, delivery="t1", date=sent.store.now().date()))
+    assert (receive(sent, "south", 5).notice, levels(sent)) == ("", (20, 5, 0, 0))
+
+
 def test_a_supplier_delivery_continues_after_a_transfer_took_its_id(sent):
     sent.do(c.ReceiveStock("west", "cup", 5, delivery="po"))
     sent.do(c.TransferStock("west", "cup", 5, destination="south", delivery="po"))
