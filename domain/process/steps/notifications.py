@@ -9,6 +9,7 @@ from orderwright.domain.process.events import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.ordinals import ReturnEmail, Template, parse_email
+from orderwright.domain.process.restore import Restore
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -43,7 +44,7 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if require_placed(view).language:
         variables = (*variables, ("language", require_placed(view).language))
     request = outside.NotifyCustomer(
-        key=f"{key.order_id}:notify:{key.part}:{key.ordinal}",
+        key=_idempotency_key(view, key, context.restore),
         order_id=key.order_id,
         person=(*view.order.former_people, require_placed(view).person)[0],
         template=template,
@@ -63,6 +64,28 @@ def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, con
             raise unexpected_response(key, response)
     done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail=detail, at=context.now)
     return StepResult(changes=((process_stream(key.order_id), (done,)),))
+
+
+def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> str:
+    """Return the email's key. It names the restore if a lost refund, edit or the like may have had the same number."""
+    usual = f"{key.order_id}:notify:{key.part}:{key.ordinal}"
+    if restore is None or not restore.may_affect(require_placed(view)):
+        return usual
+    template, number, _ = parse_email(key.ordinal)
+    match template:
+        case Template.REFUNDED:
+            numbered_at = view.payment.refunds[number].approved_at
+        case Template.EDITED:
+            numbered_at = view.order.edits[number - 1].request.at
+        case Template.RETURN:
+            numbered_at = view.returns.require(number).opened.at
+        case Template.CANCELLED:
+            numbered_at = None  # the order's state does not keep it
+        case _:
+            return usual
+    if numbered_at and numbered_at < restore.at:
+        return usual
+    return f"{key.order_id}:notify:restore-{restore.at.timestamp():.0f}:{key.part}:{key.ordinal}"
 
 
 def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR0911 - one case per email
