@@ -207,6 +207,8 @@ def _captures(draft: Draft) -> list[tuple[Call, Money]]:
 def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCalls) -> Iterator[str]:
     """Yield a doubt if the parcels that left may have contained other units than in `after`."""
     view = after.view
+    for number in _shipped_after_a_change(before, view):
+        yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
     left = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
     unpaid = [number for number in left if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
     confirmed: list[int] = []
@@ -227,6 +229,21 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
     for number in unpaid:
         if number not in {*confirmed, *before.view.fulfillments} and not _holds_all_units(before, view, number):
             yield f"the contents of parcel {number} are unknown"
+
+
+def _shipped_after_a_change(before: Draft, view: OrderView) -> Iterator[int]:
+    """Yield the parcels that shipped after a lost label refund or pick cancellation, or in place of such a parcel.
+
+    An edit causes both calls, and the capture does not show an edit that was free or paid outside the gateway.
+    """
+    known = before.view.fulfillments
+    pending = {parcel.open_key for parcel in known.values() if parcel.open}
+    reversals = [*before.of_step(Step.REFUND_LABEL), *before.of_step(Step.STAND_DOWN)]
+    changed = {call.job.part for call in reversals if call.key not in pending}
+    for number, parcel in view.fulfillments.items():
+        is_replacement = number not in known and any(other < number for other in changed)
+        if parcel.handed_over and (number in changed or is_replacement):
+            yield number
 
 
 def _captured_without_key(draft: Draft, response: outside.LostCalls) -> int:
