@@ -9,6 +9,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.application.commands.payments import WithdrawRefund
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.actions import Action, ActionName
@@ -38,6 +39,10 @@ class Facts:
     def counted(self, action):
         """Return the units of `action.sku` at `action.warehouse`, including those in packed parcels."""
         raise AssertionError(f"advice: this test cannot count stock for {action}")
+
+    def lost_edit(self, action):
+        """Return the command of the edit that a restore has lost."""
+        raise AssertionError(f"advice: this test has lost no edit for {action}")
 
     def prepare(self, item, action):
         """Do the physical work that precedes the action, such as unpacking a box."""
@@ -111,6 +116,8 @@ class Clerk:
             return self.facts.payment_token is not None
         if action.name is ActionName.SETTLE:
             return action.amount is not None  # otherwise a person must work out the amount
+        if action.name is ActionName.WITHDRAW_REFUND:
+            return action.when is not None  # only a fact can show that an approved refund is not owed
         return action.name in _COMMANDS
 
     def _execute(self, order_id, action):
@@ -171,6 +178,8 @@ _COMMANDS = {
     ActionName.REFUND_AMOUNT: lambda order, action, _: c.RefundOrder(order, amount=action.amount.amount),
     ActionName.REFUND_UNITS: lambda order, action, _: c.RefundOrder(order, lines=_lines(action), reason=action.reason),
     ActionName.REFUND_ALL: lambda order, *_: c.RefundOrder(order),
+    ActionName.WITHDRAW_REFUND: _by_number(WithdrawRefund),
+    ActionName.REPEAT_EDIT: lambda _, action, facts: facts.lost_edit(action),
     ActionName.REPORT_SHIPPED: lambda order, action, facts: c.ShipParcel(
         order, parcel=action.parcel, lines=facts.contents(action)
     ),

@@ -14,6 +14,7 @@ parser.add_argument("history", nargs="?", help="print this history's actions, re
 parser.add_argument("--seed", type=int, default=0, help="the first seed")
 parser.add_argument("--count", type=int, default=1000, help="the number of seeds")
 parser.add_argument("--edits", action="store_true", help="add order edits to the histories")
+parser.add_argument("--clerk", action="store_true", help="add a clerk who follows the needs-attention list")
 arguments = parser.parse_args()
 structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
 
@@ -21,6 +22,6 @@ if arguments.history:
     run(arguments.history, print)
 else:
     for seed in range(arguments.seed, arguments.seed + arguments.count):
-        if violation(history := generate(seed, edits=arguments.edits)):
+        if violation(history := generate(seed, edits=arguments.edits, clerk=arguments.clerk)):
             history = shrink(history)
             sys.exit(f"seed {seed}: {violation(history)}\n{history}")

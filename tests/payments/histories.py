@@ -70,8 +70,8 @@ OPERATOR = {
 DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
 
 
-def generate(seed, *, edits=False):
-    """Return a history. With `edits`, it is the same one with order edits added."""
+def generate(seed, *, edits=False, clerk=False):
+    """Return a history. With `edits`, it is the same one with order edits added, and likewise with `clerk`."""
     rng = Random(seed)
 
     def pick(weights):
@@ -109,6 +109,10 @@ def generate(seed, *, edits=False):
                 actions.insert(index, pick({f"race {rng.randrange(24)} {pick(EDIT_RACES)}": 4, "lose_response": 1}))
                 index += 1
             index += 1
+    if clerk:
+        options.append("clerk")
+        for _ in range(rng.randrange(3)):
+            actions.insert(rng.randint(len(before) + 1, len(actions)), f"clerk {rng.randrange(4)}")
     return _format(options, actions)
 
 

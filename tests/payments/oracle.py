@@ -41,6 +41,7 @@ class Oracle:
         self.known_captures = Counter()
         self.outside = 0  # paid by gift card, or collected by the shop for an applied edit
         self.surcharges = 0  # what the customer has approved for edits
+        self.repaid = Counter()  # what a clerk has paid outside Stripe, by the first word of the item's key
         self.step = 1
 
     def due(self, parcels):
@@ -126,15 +127,17 @@ class Oracle:
         An operator's refund may be goodwill or may return an overpayment, so it widens the acceptable range.
         """
         kept = self.captures().total() - sum(item["amount"] for item in self._refunds() + self._disputes())
+        paid_by_hand = self.repaid.total() - self.repaid["outside"]
+        kept -= paid_by_hand
         outside = [item for item in items if item.key.startswith("outside-")]
-        unused = max(0, self.outside - price(shipped))
+        unused = max(0, self.outside - price(shipped)) - self.repaid["outside"]
         assert _listed(outside, "money_owed") >= unused, f"unlisted: {unused} paid outside Stripe buys no goods"
         items = [item for item in items if item not in outside]
         value, owed, missing = self.due(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
         state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
         minimum = value - self.approved_refunds - self.written_off
         assert kept - owed <= value, f"unlisted: surplus, {state}"
-        assert kept + missing >= minimum, f"unlisted: deficit, {state}"
+        assert kept + missing >= minimum - self.repaid["external_refund"], f"unlisted: deficit, {state}"
         assert kept - owed + missing <= value, f"overstated: too much is listed as missing, {state}"
         # A failed Dashboard refund was promised to the customer too.
         failures = [refund for refund in self.account.all("refund") if refund["status"] == "failed"]
@@ -144,9 +147,11 @@ class Oracle:
         for refund in failures:
             assert refund["id"] in checks or refund["id"] not in self.resolutions, "unlisted: a resolution has failed"
         # Dashboard refunds can replace a failed refund, but only one that is still listed for an operator to confirm.
-        listed = any(item.key.startswith("refund-") for item in items)
+        listed = "refund" in self.repaid or any(item.key.startswith("refund-") for item in items)
         paid = sum(refund["amount"] for refund in self._refunds() if refund["metadata"] or listed)
-        assert paid + owed >= self.approved_refunds, f"unlisted: an approved refund was not paid, {state}"
+        assert paid + paid_by_hand + owed >= self.approved_refunds, (
+            f"unlisted: an approved refund was not paid, {state}"
+        )
 
 
 def _listed(items, *kinds):

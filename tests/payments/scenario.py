@@ -9,6 +9,8 @@ import json
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from datetime import timedelta
+from random import Random
+from types import SimpleNamespace
 from urllib.error import HTTPError
 
 from msgspec import structs
@@ -23,12 +25,14 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderEdited, SettledElsewhere
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process import OrderView, Policy, extend, order_problems
-from orderwright.domain.values import OrderLine
+from orderwright.domain.process.actions import ActionName
+from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
+from tests.clerk import Clerk, Facts
 from tests.domain.examples import an_order
 from tests.payments.oracle import PRICES, SHIPPING, Loss, Oracle
 from tests.payments.storage import ORDER, Bindings, Inbox
@@ -217,8 +221,7 @@ class Scenario:
         self._execute(CancelOrder, lines={line: 1} if line else None)
 
     def refund(self, amount=None):
-        if refunded := self._execute(RefundOrder, amount=amount).refunded:
-            self.oracle.approved_refunds += refunded.amount
+        self._execute(RefundOrder, amount=amount)
 
     def edit(self, change, *how):
         """Edit the order. `how` is `paid_by`, or the options of the payment for the amount that the preview shows."""
@@ -252,18 +255,11 @@ class Scenario:
         self._execute(HoldOrder)
 
     def release(self):
-        """Release all holds. That accepts only the losses that the operator could see."""
-        if self.view.order.holds:
-            for name in list(self.view.order.holds):
-                self._execute(ReleaseOrder, name=name)
-            for alert in self.oracle.alerts:
-                alert.accepted = alert.object_id in self.view.payment.fraud_alerts
-            for loss in self.oracle.losses:
-                loss.accepted = loss.object_id in self._recorded_losses()
+        for name in list(self.view.order.holds):
+            self._execute(ReleaseOrder, name=name)
 
     def collect(self, how):
-        if settled := self._execute(CollectPayment, how=how).settled:
-            self.oracle.written_off += settled.amount
+        self._execute(CollectPayment, how=how)
 
     def new_payment(self, kind):
         """Switch to another payment, which the customer completes if the order accepts it."""
@@ -272,6 +268,22 @@ class Scenario:
         self.bindings.add(token)
         if kind != "stored":
             self.account.post(f"payment_intents/{token}/confirm", {"payment_method": CARDS["good"]})
+
+    def clerk(self, seed=0):
+        """Follow the needs-attention list. With a seed, take any of the alternatives that an item offers."""
+        self.paused = False
+        for action in ("wait 2", "poll", "wait 2"):
+            self.step(action)
+        facts = Facts()
+        facts.payment_token = lambda: self._checkout({"stored"})
+        facts.contents = lambda action: dict(by_line(self.view.fulfillments[action.parcel].units))
+        shop = SimpleNamespace(view=lambda _order_id: self.view, do=self._follow_advice)
+        clerk = Clerk(shop, facts, Random(seed) if seed else None, self.trace)
+        waiting = clerk.work_through(ORDER)
+        for action, _ in clerk.done:
+            if action.name is ActionName.SETTLE:
+                self.oracle.repaid[action.item.partition("-")[0]] += action.amount.amount
+        return waiting
 
     # Time and the network
 
@@ -317,7 +329,10 @@ class Scenario:
             self._run_worker()
 
     def finish(self):
-        """Let the order finish unaided and check it. Cancel the rest, decide the disputes and check the balance."""
+        """Let the order finish unaided and check it. Cancel the rest, decide the disputes and check the balance.
+
+        Then check that a clerk can clear the needs-attention list, and that the balance is still right afterwards.
+        """
         for action in ("submit", "stock cup", "stock pot"):
             self.step(action)
         self._quiesce(2, 120, 11 * DAY, 4 * DAY)
@@ -327,8 +342,21 @@ class Scenario:
         for _ in self.account.all("dispute"):
             self.step("decide lost")
         self._quiesce(120)
+        self._check_balance()
+        if "clerk" in self.options:
+            waiting = self.clerk()
+            assert not waiting, f"advice: the clerk can do nothing about {waiting}"
+            self._quiesce(120)
+            self._check_balance()
+
+    def _check_balance(self):
         shipped = [parcel for parcel in self.view.fulfillments.values() if parcel.handed_over]
-        self.oracle.check_balance(shipped, order_problems.order_items(self.view))
+        self.oracle.check_balance(shipped, self._items())
+
+    def _items(self):
+        """Return the order's items, including the dismissed ones."""
+        process = structs.replace(self.view.process, dismissed=frozenset())
+        return order_problems.order_items(structs.replace(self.view, process=process))
 
     def _quiesce(self, *waits):
         for minutes in waits:
@@ -344,7 +372,7 @@ class Scenario:
         dead = [(run.key.step.value, run.last_error) for run in self.store.runs() if run.state == "dead"]
         assert all(step == "refund" for step, _ in dead), f"dead letter: {dead}"
         self.oracle.check_ledger(self.view.payment)
-        self.oracle.check_open_order(order_problems.order_items(self.view), closed=self.view.order.closed)
+        self.oracle.check_open_order(self._items(), closed=self.view.order.closed)
 
     def _act(self, action):
         self.trace(action.strip())
@@ -442,7 +470,26 @@ class Scenario:
         return [number for number, parcel in self.view.fulfillments.items() if parcel.picking]
 
     def _execute(self, command, **fields):
-        return self.shop.handler.execute(command(ORDER, **fields), actor="ada").effect
+        return self._run_command(command(ORDER, **fields)).effect
+
+    def _follow_advice(self, command):
+        result = self._run_command(command)
+        self._run_worker()
+        return result
+
+    def _run_command(self, command):
+        """Run an operator's command, and tell the oracle what the operator has decided."""
+        result = self.shop.handler.execute(command, actor="ada")
+        if isinstance(command, RefundOrder) and result.effect.refunded:
+            self.oracle.approved_refunds += result.effect.refunded.amount
+        if isinstance(command, CollectPayment) and result.effect.settled:
+            self.oracle.written_off += result.effect.settled.amount
+        if isinstance(command, ReleaseOrder) and not self.view.order.holds:  # it accepts the losses that are visible
+            for alert in self.oracle.alerts:
+                alert.accepted = alert.object_id in self.view.payment.fraud_alerts
+            for loss in self.oracle.losses:
+                loss.accepted = loss.object_id in self._recorded_losses()
+        return result
 
     def _select(self, kind, condition):
         """Return a list with at most one matching Stripe object."""
