@@ -155,19 +155,24 @@ class PaymentVoided(Struct, frozen=True, kw_only=True):
 
 
 class RefundPayment(Struct, frozen=True, kw_only=True):
-    """Request to refund `amount`. It carries both references because gateways differ in which one they need."""
+    """Request to refund `amount`. It carries both references because gateways differ in which one they need.
+
+    A gateway should keep `request_digest` and return it in lookups. It identifies a repeated request after a restore.
+    """
 
     key: str
     authorization: str
     capture: str
     amount: Money
+    request_digest: str = ""
 
 
 class PaymentRefunded(Struct, frozen=True, kw_only=True):
-    """A successful refund."""
+    """A successful refund. `request_digest` is that of the request, if the gateway has kept it."""
 
     reference: str
     amount: Money
+    request_digest: str = ""
 
 
 class ReadPayments(Struct, frozen=True, kw_only=True):

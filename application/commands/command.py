@@ -30,6 +30,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
     actor: str
     key_store: KeyStore | None
     dry_run: bool
+    request_id: str = ""
+    """The command's idempotency key, scoped to the operation and the order. Empty if the caller gave no key."""
     linked: Mapping[str, OrderView] = {}
     """The orders that `OrderCommand.linked_orders` named, by ID. An order that does not exist has an empty view."""
     recipes: Mapping[str, Recipe] = {}

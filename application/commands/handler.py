@@ -122,6 +122,7 @@ class CommandHandler:
             actor=meta.actor,
             key_store=self.key_store,
             dry_run=dry_run,
+            request_id=meta.command_id if key else "",
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
             linked=linked,
             recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),

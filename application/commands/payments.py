@@ -13,14 +13,14 @@ from orderwright.application.commands.command import (
     with_skus,
 )
 from orderwright.application.commands.payment_tokens import stored_token
-from orderwright.application.commands.result import Effect
+from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
-from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process import OrderView, OutsideRefundApproved, lost_refunds
 from orderwright.domain.process.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.payment_sync import is_explained
@@ -78,8 +78,11 @@ class RefundOrder(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund")
+        digest = self._digest(context)
         return refunds.approve_refund(
             view,
+            request_digest=digest,
+            already_paid=lost_refunds.paid_before_restore(view, digest),
             lines=list(by_line(as_units(view, self.lines)).items()),
             amount=self.amount,
             shipping=self.shipping,
@@ -88,6 +91,9 @@ class RefundOrder(OrderCommand):
             note=context.encrypt(view, self.note),
             now=context.now,
         )
+
+    def status(self, change: Transition) -> Status:
+        return Status.APPLIED if change.events else Status.DUPLICATE
 
     def effect(self, change: Transition) -> Effect:
         gateway, outside = change.find(payments.RefundPromised), change.find(OutsideRefundApproved)
@@ -98,7 +104,7 @@ class RefundOrder(OrderCommand):
             refund_number=gateway[0].number if gateway else None,
         )
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
         gateway, outside = earlier.find(payments.RefundPromised), earlier.find(OutsideRefundApproved)
         refund = (gateway or outside)[0]
         if by_line(refund.units) != by_line(as_units(earlier.before, self.lines)) or bool(refund.shipping) != bool(
@@ -107,8 +113,13 @@ class RefundOrder(OrderCommand):
             return False
         if self.lines or self.shipping:
             return self.amount is None
-        requested = self.amount or refund_limit(earlier.before)
+        already_paid = lost_refunds.paid_before_restore(earlier.before, self._digest(context))
+        requested = self.amount - already_paid if self.amount else refund_limit(earlier.before)
         return requested == sum(share.amount.amount for part in gateway for share in part.shares)
+
+    def _digest(self, context: CommandContext) -> str:
+        lines = sorted(dict(self.lines or ()).items())
+        return lost_refunds.digest_of(context.request_id, lines, bool(self.shipping), self.amount)
 
 
 @dataclass(frozen=True, kw_only=True)

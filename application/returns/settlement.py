@@ -17,7 +17,7 @@ from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.returns.replacement import Replacement
-from orderwright.domain.process.returns.settlement import Terms, could_deduct, settle
+from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
 from orderwright.domain.process.steps.context import Changes, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
@@ -111,6 +111,7 @@ class SettlingCommand(OrderCommand):
             shipping=self.shipping,
             earlier_refunds=self.earlier_refunds,
             replacement=self._replacement(view, number, context) if self.resolution is Resolution.REPLACE else None,
+            request_id=context.request_id,
             by=context.actor,
             note=context.encrypt(view, self.note),
             at=context.now,
@@ -123,7 +124,8 @@ class SettlingCommand(OrderCommand):
         paid = context.linked.get(view.paid_order_id(), view)
         own = [c for c in paid.returns.credits if (c.order_id, c.number) == (view.order_id, settled.number)]
         if settled.already_refunded or any(credit.deducted or credit.deducted_external for credit in own):
-            if self.earlier_refunds is EarlierRefunds.IGNORE:
+            is_repeated = any(refunded_before_restore(paid, credit.units, context.request_id) for credit in own)
+            if self.earlier_refunds is EarlierRefunds.IGNORE and not is_repeated:
                 return False
         elif self.earlier_refunds is EarlierRefunds.DEDUCT and could_deduct(view, paid, settled):
             return False

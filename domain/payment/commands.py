@@ -7,7 +7,7 @@ from datetime import datetime
 
 from msgspec import Struct
 
-from orderwright.domain.payment.events import ParcelShare, RefundEnd, RefundReason, Settlement
+from orderwright.domain.payment.events import NO_KEY, ParcelShare, RefundEnd, RefundReason, Settlement
 from orderwright.domain.personal import Note
 from orderwright.domain.values import Money, Units
 
@@ -107,7 +107,7 @@ class RecordVoidRefused(Struct, frozen=True, kw_only=True):
 
 
 class PromiseRefund(Struct, frozen=True, kw_only=True):
-    """Approve a refund of captured money. For `units` and `shipping`, see `RefundPromised`."""
+    """Approve a refund of captured money. For the optional fields, see `RefundPromised`."""
 
     amount: Money
     reason: RefundReason
@@ -116,6 +116,7 @@ class PromiseRefund(Struct, frozen=True, kw_only=True):
     at: datetime
     units: tuple[Units, ...] = ()
     shipping: int = 0
+    request_digest: str = NO_KEY
 
 
 class StartRefund(Struct, frozen=True, kw_only=True):

@@ -19,6 +19,8 @@ from orderwright.domain.values import Money, Units
 Operation = Literal["authorize", "capture", "void", "refund"]
 Settlement = Literal["elsewhere", "written_off"]
 RefundEnd = Literal["elsewhere", "withdrawn"]
+NO_KEY = "none"
+"""The `request_digest` of a refund that was requested without an idempotency key."""
 
 
 class RefundReason(StrEnum):
@@ -242,9 +244,11 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     """A refund was approved but not yet sent to the gateway. No other refund can use the same money.
 
     Captured amounts are recorded per parcel, so `shares` lists the amount to refund for each parcel. `units` and
-    `shipping` (in minor units) optionally record what the refund covers.
+    `shipping` (in minor units) optionally record what the refund covers. The gateway keeps `request_digest`, which
+    identifies the caller's request after a restore.
     """
 
+    SCHEMA = 2
     LEDGER = None
 
     number: int
@@ -255,6 +259,7 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     at: datetime
     units: tuple[Units, ...] = ()
     shipping: int = 0
+    request_digest: str = ""
 
     def summary(self) -> str:
         amount = Money(
@@ -567,7 +572,8 @@ class ExternalRefundFailed(BasePaymentEvent, frozen=True, kw_only=True):
 class ReservedKey(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """The idempotency key of a lost gateway operation. `amount` and `reference` are set if the operation succeeded.
 
-    For a capture, `capture_id` is that of the `CapturedExternally` event that records the money.
+    For a capture, `capture_id` is that of the `CapturedExternally` event that records the money. For a refund,
+    `request_digest` is that of its lost `RefundPromised` event, if the gateway has kept it.
     """
 
     key: str
@@ -575,6 +581,7 @@ class ReservedKey(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=Fals
     amount: Money | None = None
     reference: str = ""
     capture_id: str = ""
+    request_digest: str = ""
 
 
 class PaymentKeysReserved(BasePaymentEvent, frozen=True, kw_only=True):
@@ -583,6 +590,7 @@ class PaymentKeysReserved(BasePaymentEvent, frozen=True, kw_only=True):
     This event moves no money. `CapturedExternally` and `RefundedExternally` record the amounts.
     """
 
+    SCHEMA = 2
     LEDGER = None
 
     keys: tuple[ReservedKey, ...]

@@ -106,6 +106,7 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
         at=command.at,
         units=command.units,
         shipping=command.shipping,
+        request_digest=command.request_digest,
     )
     return [approved]
 

@@ -134,7 +134,7 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Refund(Struct, frozen=True, kw_only=True):
-    """An approved refund, with `shares` by fulfillment ID. For `units` and `shipping`, see `RefundPromised`."""
+    """An approved refund, with `shares` by fulfillment ID. For the other fields, see `RefundPromised`."""
 
     shares: Mapping[str, Share]
     units: tuple[Units, ...] = ()
@@ -142,6 +142,7 @@ class Refund(Struct, frozen=True, kw_only=True):
     automatic: bool = False
     approved_at: datetime | None = None
     precedes_captures: bool = False
+    request_digest: str = ""
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -184,7 +185,7 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     customer still has to pay in that case, whereas any other refund lowers the price.
 
     `unsent` lists the numbers of Orderwright's own refunds that were approved but unsent when this refund was recorded.
-    Staff may have issued this refund in their place.
+    Staff may have issued this refund in their place. `capture` is known only for a refund that a restore has lost.
     """
 
     payment: str
@@ -192,6 +193,7 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     failed: bool = False
     of_rejected: bool = False
     unsent: tuple[int, ...] = ()
+    capture: str = ""
 
 
 class Payment(Struct, frozen=True, kw_only=True):
@@ -217,7 +219,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     - `sync_incomplete`: an operation was open during the last sync, so another sync follows its result.
     - `sync_requests`: when a sync was last requested, by reason.
     - `reserved_keys`: the idempotency keys of operations that the database lost in a restore. `recovered_refunds`
-      holds the references of those `external_refunds` that were such operations.
+      maps the references of those `external_refunds` that were such operations to their request digests.
 
     `surcharges` holds the second payments of edits, by edit number. A captured one is also in `external_captures`.
     """
@@ -259,7 +261,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     sync_requests: Mapping[str, datetime] = field(default_factory=dict)
     synced_at: datetime | None = None
     reserved_keys: frozenset[str] = frozenset()
-    recovered_refunds: frozenset[str] = frozenset()
+    recovered_refunds: Mapping[str, str] = field(default_factory=dict)
     surcharges: Mapping[int, Surcharge] = field(default_factory=dict)
 
     def needs_sync(self) -> bool:
@@ -372,13 +374,14 @@ class Payment(Struct, frozen=True, kw_only=True):
         refunded = self._external_refunds_by_payment() - Counter({self.reference or "": self.prepaid_remainder()})
         if refunded:
             refunded -= self._replaced_by_payment()  # `refundable` already deducts the refunds that they replaced
-        refundable = {}
-        for key, captured in {**self.captured, **self.external_captures}.items():
-            if currency in {"", captured.currency}:
-                reference = self.receipts[key].authorization
-                deducted = min(self.refundable(key), refunded[reference])
-                refunded[reference] -= deducted
-                refundable[key] = self.refundable(key) - deducted
+        captures = {**self.captured, **self.external_captures}
+        refundable = {key: self.refundable(key) for key, item in captures.items() if currency in {"", item.currency}}
+        assigned = [item for item in self.external_refunds.values() if item.capture in refundable and not item.failed]
+        for key, limit in [*((item.capture, item.amount.amount) for item in assigned), *refundable.items()]:
+            reference = self.receipts[key].authorization
+            deducted = min(limit, refundable[key], refunded[reference])
+            refunded[reference] -= deducted
+            refundable[key] -= deducted
         return refundable
 
     def has_open_dispute(self) -> bool:
@@ -559,8 +562,13 @@ def _reserve_key(payment: Payment, reserved: ReservedKey) -> Payment:
             for number, share_parcel, share in list(payment.shares()):
                 if (share_parcel, share.ordinal) == (parcel, int(ordinal)) and share.is_unsent():
                     payment = _with_share(payment, number, parcel, tries=max(share.tries, int(tries[0])))
-            recovered = payment.recovered_refunds | ({reserved.reference} & payment.external_refunds.keys())
-            return replace(payment, refund_runs=max(payment.refund_runs, int(ordinal)), recovered_refunds=recovered)
+            if refund := payment.external_refunds.get(reserved.reference):
+                payment = replace(
+                    payment,
+                    external_refunds={**payment.external_refunds, reserved.reference: replace(refund, capture=parcel)},
+                    recovered_refunds={**payment.recovered_refunds, reserved.reference: reserved.request_digest},
+                )
+            return replace(payment, refund_runs=max(payment.refund_runs, int(ordinal)))
 
 
 def _apply_void_started(payment: Payment, event: VoidStarted) -> Payment:
@@ -624,6 +632,7 @@ def _apply_refund_promised(payment: Payment, event: RefundPromised) -> Payment:
         automatic=automatic,
         approved_at=event.at,
         precedes_captures=not payment.captured,
+        request_digest=event.request_digest,
     )
     refunds = {**payment.refunds, event.number: refund}
     return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))

@@ -1,6 +1,6 @@
 """Find an order's problems that need an operator's action, such as a disputed payment or a lost parcel."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
@@ -11,6 +11,7 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
+from orderwright.domain.payment.state import Share
 from orderwright.domain.process import fraud_alerts, goods_checks, non_gateway_refunds
 from orderwright.domain.process.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.capture_amounts import parcel_value
@@ -18,8 +19,9 @@ from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.events import Debt, ShopChange
 from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause, hold_label, is_unverified
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.lost_refunds import reason_to_confirm
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
+from orderwright.domain.process.payment_balance import balance, failed_external_refunds, unexplained_external_refunds
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped, open_conflicts
 from orderwright.domain.process.steps.context import require_placed
@@ -182,7 +184,7 @@ def money_owed(view: OrderView) -> list[Item]:
         *_debt(
             view,
             "external_refund",
-            _failed_external_refunds(view, overpaid),
+            failed_external_refunds(view),
             "to the customer: a refund made at the provider failed",
             "Unless a later refund has replaced it, pay the customer another way. Then record it as settled.",
         ),
@@ -236,17 +238,6 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> I
         )
 
 
-def _failed_external_refunds(view: OrderView, overpaid: int) -> int:
-    """Return the total of the failed external refunds, up to the money that is still kept and not listed otherwise."""
-    currency = require_placed(view).total.currency
-    of_disputes = {dispute.refund for dispute in view.payment.disputes_with_failed_refund()}
-    refunds = [refund for reference, refund in view.payment.external_refunds.items() if reference not in of_disputes]
-    failed = [refund.amount for refund in refunds if refund.failed]
-    total = sum(amount.amount for amount in failed if amount.currency == currency)
-    total -= view.payment.replaced_refunds(currency, failed=True).total()
-    return total and min(total, view.payment.most_refundable(currency) + view.payment.prepaid_remainder() - overpaid)
-
-
 def _failed_refunds(view: OrderView) -> Iterator[Item]:
     for number, refund in view.payment.refunds.items():
         owed = {parcel: share for parcel, share in refund.shares.items() if share.is_unsent()}
@@ -256,7 +247,9 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
             if share.state in {"refused", "bounced"}
             or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
         ]
-        if codes:
+        if codes and any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
+            yield _unconfirmed_refund(view, number, [share.amount for share in owed.values()])
+        elif codes:
             first, *others = [share.amount for share in owed.values()]
             amount = sum(others, first)
             cause = f"refund {number} failed ({codes[0]})"
@@ -279,6 +272,27 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
                 amount=amount,
                 debt=number,
             )
+
+
+def _awaits_confirmation(view: OrderView, parcel: str, share: Share) -> bool:
+    return bool(reason_to_confirm(view, (Step.REFUND, fulfillment_number(parcel), share.ordinal)))
+
+
+def _unconfirmed_refund(view: OrderView, number: int, unpaid: Sequence[Money]) -> Item:
+    amount = sum(unpaid[1:], unpaid[0])
+    return Item(
+        kind=Kind.MONEY_OWED,
+        key=f"refund-{number}",
+        tag=f"{format_money(amount)} may be owed",
+        problem=f"Refund {number} of {format_money(amount)} may repeat a refund that was paid before the restore",
+        action="Compare it with the refunds at the provider. Withdraw it if it was paid; otherwise retry its dead letter.",
+        actions=(
+            Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number),
+            Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.REFUND_WAS_PAID),
+        ),
+        amount=amount,
+        debt=number,
+    )
 
 
 def _unpaid(view: OrderView) -> Iterator[Item]:

@@ -57,7 +57,8 @@ class Recovery(Struct, frozen=True, kw_only=True):
     """The order's comparisons with the providers after restores and failovers.
 
     `checks` counts them. `restored_at` and `doubts` come from the latest one. `unconfirmed` holds the jobs that an
-    operator must confirm by retrying them, with the reason. For `unrecorded` and `shipped`, see `RecoveryChecked`.
+    operator must confirm by retrying them, with the reason, and `confirmed` those that were retried. For
+    `unrecorded` and `shipped`, see `RecoveryChecked`.
     """
 
     requested_at: datetime | None = None
@@ -66,6 +67,7 @@ class Recovery(Struct, frozen=True, kw_only=True):
     found_lost_calls: bool = False
     doubts: tuple[str, ...] = ()
     unconfirmed: Mapping[LocalJobKey, str] = field(default_factory=dict)
+    confirmed: frozenset[LocalJobKey] = frozenset()
     unrecorded: frozenset[str] = frozenset()
     shipped: frozenset[int] = frozenset()
 
@@ -198,6 +200,7 @@ def _apply_recovery_check(process: Process, event: RecoveryChecked) -> Process:
         found_lost_calls=before.found_lost_calls or bool(event.found),
         doubts=event.doubts,
         unconfirmed={**before.unconfirmed, **dict.fromkeys(event.unconfirmed, "; ".join(event.doubts))},
+        confirmed=before.confirmed,
         unrecorded=before.unrecorded.union(event.unrecorded),
         shipped=before.shipped.union(event.shipped),
     )
@@ -217,7 +220,7 @@ def _evolve_step(process: Process, event: StepEvent) -> Process:
         case StepRetried():
             failed = {k: v for k, v in process.failed.items() if k != key}
             unconfirmed = {k: v for k, v in process.recovery.unconfirmed.items() if k != key}
-            recovery = replace(process.recovery, unconfirmed=unconfirmed)
+            recovery = replace(process.recovery, unconfirmed=unconfirmed, confirmed=process.recovery.confirmed | {key})
             return replace(process, failed=failed, discarded=process.discarded - {key}, recovery=recovery)
         case StepDiscarded():
             return replace(process, discarded=process.discarded | {key})

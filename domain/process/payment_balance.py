@@ -84,6 +84,19 @@ def unexplained_external_refunds(view: OrderView, currency: str) -> int:
     return max(0, payment.refunded_externally(currency) + payment.taken_back(currency) - explained)
 
 
+def failed_external_refunds(view: OrderView) -> int:
+    """Return the total of the failed external refunds, up to the money that is still kept and not listed otherwise."""
+    payment = view.payment
+    of_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
+    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in of_disputes]
+    if not failed:
+        return 0
+    currency = value_paid(view).currency
+    total = sum(amount.amount for amount in failed if amount.currency == currency)
+    total -= payment.replaced_refunds(currency, failed=True).total()
+    return min(total, payment.most_refundable(currency) + payment.prepaid_remainder() - balance(view).overpaid)
+
+
 def _prepaid_total(payment: Payment) -> int:
     """A prepayment is not an overpayment while it has a remainder, because the void step refunds that."""
     return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0

@@ -7,7 +7,12 @@ from dataclasses import dataclass
 
 from orderwright.domain.process.capture_amounts import unused_credit, value_handed_over, value_paid
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.payment_balance import balance, cancellation_refund, unexplained_external_refunds
+from orderwright.domain.process.payment_balance import (
+    balance,
+    cancellation_refund,
+    failed_external_refunds,
+    unexplained_external_refunds,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -15,7 +20,8 @@ class Funding:
     """The value of goods to ship, split by payment status.
 
     `charged` is still to be charged, and `prepaid` was paid in advance. `unpaid` was also paid in advance, but the
-    customer got it back through a chargeback or a refund issued directly at the payment provider.
+    customer got it back through a chargeback or a refund issued directly at the payment provider, or is owed it
+    because that refund failed.
     """
 
     charged: int
@@ -53,5 +59,6 @@ def to_refund(view: OrderView, value: int) -> int:
 
 
 def _shortfall(view: OrderView, value: int) -> int:
-    taken_back = unexplained_external_refunds(view, value_paid(view).currency)
-    return taken_back and max(0, min(taken_back, value - to_charge(view, value) - balance(view).kept))
+    promised = max(0, failed_external_refunds(view))  # the shop owes it, or has paid it another way
+    taken_back = unexplained_external_refunds(view, value_paid(view).currency) + promised
+    return taken_back and max(0, min(taken_back, value - to_charge(view, value) - balance(view).kept + promised))

@@ -62,7 +62,7 @@ class HttpPaymentGateway:
             amount=request.amount.amount,
             currency=request.amount.currency,
         )
-        response = http_endpoints.REFUND.send(self._pool, request.key, body)
+        response = http_endpoints.REFUND.send(self._pool, request.key, body, request_digest=request.request_digest)
         if response.status in http_endpoints.NOT_OFFERED:
             return outside.Refused(code=outside.NOT_OFFERED)
         return parse(response, http_endpoints.REFUND.response_type).to_domain()

@@ -22,7 +22,7 @@ M = TypeVar("M")
 class Transport(Protocol):
     """Carries requests to one service."""
 
-    def post(self, path: str, *, key: str, body: bytes) -> HttpResponse: ...
+    def post(self, path: str, *, key: str, body: bytes, request_digest: str = "") -> HttpResponse: ...
 
     def get(self, path: str) -> HttpResponse: ...
 
@@ -56,8 +56,10 @@ class Mutation(Generic[B, M]):
         """Send the request and return the parsed response. See `parse` for the errors raised."""
         return parse(self.send(pool, key, body), self.response_type)
 
-    def send(self, pool: Transport, key: str, body: B) -> HttpResponse:
-        """Send the request and return the raw response."""
+    def send(self, pool: Transport, key: str, body: B, *, request_digest: str = "") -> HttpResponse:
+        """Send the request and return the raw response. The digest is a header, which older services ignore."""
+        if request_digest:
+            return pool.post(self.path, key=key, body=orjson.dumps(body), request_digest=request_digest)
         return pool.post(self.path, key=key, body=orjson.dumps(body))
 
 

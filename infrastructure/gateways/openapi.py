@@ -10,7 +10,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
-from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, Mutation, Operation, Query
+from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, REFUND, Mutation, Operation, Query
 
 JsonObject = dict[str, Any]
 
@@ -36,6 +36,12 @@ _KEY: JsonObject = {
     "required": True,
     "schema": {"type": "string", "pattern": rf"^[\x21-\x7e]{{1,{MAX_KEY_LENGTH}}}$"},
     "example": "WEB-2001+1:pick:1",
+}
+_REQUEST_DIGEST: JsonObject = {
+    "name": "Request-Digest",
+    "in": "header",
+    "schema": {"type": "string", "maxLength": 32},
+    "description": "Return it as `request_digest`. It identifies a repeated refund request after a database restore",
 }
 _RETRY_AFTER: JsonObject = {"Retry-After": {"schema": {"type": "string"}, "description": "Seconds or an HTTP date"}}
 _SECURITY_SCHEMES: JsonObject = {
@@ -128,7 +134,7 @@ def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonO
     if isinstance(operation, Mutation):
         return {
             **common,
-            "parameters": [_KEY],
+            "parameters": [_KEY, _REQUEST_DIGEST] if operation is REFUND else [_KEY],
             "requestBody": {"required": True, **_json(schemas[f"body {operation.path}"])},
             "responses": {
                 **results,

@@ -112,11 +112,15 @@ class Voided(_Response):
 
 
 class MoneyRefunded(_WithMoney):
+    """`request_digest`: the request's `Request-Digest` header."""
+
     result: Literal["refunded"]
     reference: Text
+    request_digest: Text | None = None
 
     def to_domain(self) -> outside.PaymentRefunded:
-        return outside.PaymentRefunded(reference=self.reference, amount=self.money)
+        digest = self.request_digest or ""
+        return outside.PaymentRefunded(reference=self.reference, amount=self.money, request_digest=digest)
 
 
 class RefundState(_Response):

@@ -87,7 +87,8 @@ class BatchProcessor:
             self._idempotency.count_attempt(call, record, generation, now_ms)
             return self._replay(call, record, now_ms, fault)
         response = call.perform(self._new_context(call.key, now_ms, generation), call.body)
-        text = _json(response.body)
+        echo = {"request_digest": call.request_digest} if call.request_digest else {}
+        text = _json({**response.body, **echo})
         pending_ms = self.behavior.pending_ms_of(self._seed, call.service, call.key)
         self._idempotency.record(call, record, generation, now_ms, (response.status, text), now_ms + pending_ms)
         if pending_ms:

@@ -20,6 +20,7 @@ class Mutation:
     key: str
     body: Body
     perform: Callable[[RequestContext, Any], OperationResult]  # takes the body of its operation
+    request_digest: str = ""
 
     @property
     def subject(self) -> str:

@@ -161,7 +161,10 @@ def _parse_mutation(route: _Route, request: Request) -> Call | Reply:
     if isinstance(body, Reply):
         return body
     service = request.path.split("/")[1]
-    return Mutation(service=service, operation=route.operation, key=key, body=body, perform=route.perform)
+    digest = request.headers.get(b"request-digest", b"").decode("latin-1")
+    return Mutation(
+        service=service, operation=route.operation, key=key, body=body, perform=route.perform, request_digest=digest
+    )
 
 
 def _parse_read(request: Request) -> Call | Reply:

@@ -486,6 +486,11 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     },
     "AuthorizationStarted": {**SHAPES["AuthorizationStarted"], "token?": "nonblank"},
     "Authorized": {**SHAPES["Authorized"], "one_capture?": "flag", "one_use?": "flag", "taken?": "text"},
+    "RefundPromised": {**SHAPES["RefundPromised"], "request_digest?": "nonblank"},
+    "PaymentKeysReserved": {
+        **SHAPES["PaymentKeysReserved"],
+        "keys": [{**SHAPES["PaymentKeysReserved"]["keys"][0], "request_digest?": "nonblank"}],
+    },
     "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
     "FulfillmentCreated": {

@@ -4,6 +4,7 @@ Replacement orders are free. If a customer returns a replacement, the refund com
 """
 
 from collections import Counter
+from collections.abc import Iterable
 from datetime import datetime
 
 from msgspec import Struct
@@ -15,7 +16,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
-from orderwright.domain.process import non_gateway_refunds
+from orderwright.domain.process import lost_refunds, non_gateway_refunds
 from orderwright.domain.process.order_view import OrderView, extend
 from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.returns.earlier_refunds import (
@@ -30,7 +31,7 @@ from orderwright.domain.process.steps import refunds
 from orderwright.domain.process.steps.context import Changes, on_returns, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
-from orderwright.domain.values import Money, by_line
+from orderwright.domain.values import Money, Units, by_line
 
 
 class Terms(Struct, frozen=True, kw_only=True):
@@ -41,6 +42,7 @@ class Terms(Struct, frozen=True, kw_only=True):
     shipping: bool = False
     earlier_refunds: EarlierRefunds | None = None
     replacement: Replacement | None = None
+    request_id: str = ""
     by: str
     note: Note
     at: datetime
@@ -87,6 +89,11 @@ def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bo
     return bool(
         refunded_by_line(view) & by_line(settled.units) or require_placed(paid).round_down(_earlier_amount(paid))
     )
+
+
+def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id: str) -> int:
+    """Return what the same request refunded before a restore. It is deducted even if earlier refunds are ignored."""
+    return lost_refunds.paid_before_restore(paid, _request_digest(units, request_id))
 
 
 def _require_known_payment(paid: OrderView) -> None:
@@ -182,6 +189,8 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     if terms.earlier_refunds is EarlierRefunds.DEDUCT:
         external = placed.round_down(min(due, refunded_at_provider(paid)))
         own = placed.round_down(min(due - external, refunded_by_amount(paid)))
+    elif already_paid := refunded_before_restore(paid, units, terms.request_id):
+        external = min(due, already_paid, refunded_at_provider(paid))
     return ReturnCredited(
         order_id=view.order_id,
         number=settled.number,
@@ -217,11 +226,16 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
         lines=list(quantities.items()),
         shipping=terms.shipping,
         deduction=terms.fee + credit.deducted + credit.deducted_external,
+        request_digest=_request_digest(credit.units, terms.request_id),
         reason=reason,
         by=terms.by,
         note="",
         now=terms.at,
     )
+
+
+def _request_digest(units: Iterable[Units], request_id: str) -> str:
+    return lost_refunds.digest_of(request_id, sorted(by_line(units).items()))
 
 
 def _refund_reason(item: returns.Return) -> RefundReason:

@@ -14,6 +14,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
+from orderwright.domain.payment.events import NO_KEY
 from orderwright.domain.personal import Note
 from orderwright.domain.process import non_gateway_refunds
 from orderwright.domain.process.capture_amounts import units_by_line
@@ -44,6 +45,8 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     amount: int | None = None,
     shipping: bool = False,
     deduction: int = 0,
+    request_digest: str = NO_KEY,
+    already_paid: int = 0,
     reason: payments.RefundReason,
     by: str,
     note: Note,
@@ -53,7 +56,8 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
 
     If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
     What the gateway cannot cover becomes money owed to the outside payment. An `amount` applies to the gateway only.
-    `deduction`, such as a return fee, is withheld from the price of the lines and shipping.
+    `deduction`, such as a return fee, is withheld from the price of the lines and shipping. `already_paid` is what
+    the same request refunded before a restore. If that leaves nothing to refund, there are no events.
     """
     placed = require_placed(view)
     _refuse_if_replaced(view, everything=amount is None and not (lines or shipping))
@@ -70,9 +74,13 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     owed = 0
     if amount is None:
         at_gateway, elsewhere = refund_limit(view), non_gateway_refunds.refundable(view)
-        amount = price(view, units, fee) - deduction if lines or shipping else at_gateway + elsewhere
+        amount = price(view, units, fee) - deduction - already_paid if lines or shipping else at_gateway + elsewhere
         if at_gateway < amount <= at_gateway + elsewhere:
             amount, owed = at_gateway, amount - at_gateway
+    else:
+        amount -= already_paid
+    if already_paid and amount + owed <= 0:
+        return ()
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
         limit = Money(amount=refund_limit(view), currency=placed.total.currency)
         raise CommandRefused(
@@ -89,6 +97,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         at=now,
         units=units,
         shipping=fee,
+        request_digest=request_digest,
     )
     if not owed:
         return on_payment(view, command)
@@ -214,6 +223,7 @@ def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
         authorization=receipt.authorization,
         capture=receipt.capture,
         amount=share.amount,
+        request_digest=view.payment.refunds[number].request_digest,
     )
     return external_call(changes, request, pending.started_at if pending else None, context)
 

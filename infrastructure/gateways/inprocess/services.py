@@ -59,8 +59,10 @@ class InProcessTransport:
     def __init__(self, simulator: EmbeddedSimulator) -> None:
         self._simulator = simulator
 
-    def post(self, path: str, *, key: str, body: bytes) -> HttpResponse:
+    def post(self, path: str, *, key: str, body: bytes, request_digest: str = "") -> HttpResponse:
         headers = {b"idempotency-key": key.encode(), b"content-type": b"application/json"}
+        if request_digest:
+            headers[b"request-digest"] = request_digest.encode()
         return self._exchange(Request(method="POST", path=path, headers=headers, body=body))
 
     def get(self, path: str) -> HttpResponse:

@@ -131,7 +131,11 @@ def _refunds(client: Client, intent: Intent, order_id: str) -> Iterator[LostCall
     """Yield the refunds. A pending one counts as paid, because a payment sync notices if it fails."""
     for refund in client.list("refunds", Page[Refund], {"payment_intent": intent.id}):
         if key := refund.metadata.get(tags.KEY):
-            paid = outside.PaymentRefunded(reference=refund.id, amount=from_stripe(refund.amount, refund.currency))
+            paid = outside.PaymentRefunded(
+                reference=refund.id,
+                amount=from_stripe(refund.amount, refund.currency),
+                request_digest=refund.metadata.get(tags.REQUEST, ""),
+            )
             failed = outside.Refused(code=refund.failure_reason or refund.status)
             answer = failed if refund.status in {"failed", "canceled"} else paid
             yield LostCall(key=_original(key, order_id), answer=answer, payment=intent.id)

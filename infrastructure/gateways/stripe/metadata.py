@@ -13,6 +13,8 @@ MAX_KEY_LENGTH = 255
 INSTALLATION = "orderwright_installation"
 ORDER = "orderwright_order"
 KEY = "orderwright_key"
+REQUEST = "orderwright_request"
+"""The `request_digest` of a refund."""
 # Stripe allows only 50 fields per object (docs.stripe.com/api/metadata), so each capture overwrites this one field.
 # That is safe because an order has only one payment request in progress at a time.
 CAPTURE = "orderwright_capture"

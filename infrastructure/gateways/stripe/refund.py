@@ -22,6 +22,8 @@ def refund(client: Client, request: RefundPayment) -> PaymentRefunded | Refused 
         "amount": to_stripe(request.amount),
         f"metadata[{metadata.KEY}]": to_stripe_key(request.key),
     }
+    if request.request_digest:
+        fields = {**fields, f"metadata[{metadata.REQUEST}]": request.request_digest}
     response = client.send("refunds", to_stripe_key(request.key), fields, Refund)
     return to_rejection(response) if isinstance(response, Problem) else _outcome(response)
 

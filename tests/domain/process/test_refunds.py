@@ -116,7 +116,7 @@ def test_refund_spanning_two_captures_is_paid_sequentially() -> None:
     assert (Step.REFUND, 1, 2) not in scheduled(view)
     view, result = begin(view, first)
     assert result.request == outside.RefundPayment(
-        key="o1+2:refund:1:1", authorization="r1", capture="c1", amount=eur(3000)
+        key="o1+2:refund:1:1", authorization="r1", capture="c1", amount=eur(3000), request_digest="none"
     )
     view, _ = respond(view, outside.PaymentRefunded(reference="b1", amount=eur(3000)), first)
     assert (Step.REFUND, 1, 2) in scheduled(view)

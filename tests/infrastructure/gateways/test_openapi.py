@@ -73,7 +73,7 @@ def assert_documented(exchange: Exchange) -> str:
     method, path, headers, body, response = exchange
     template, documented = operation(method, path)
     if method == "post":
-        [key] = documented["parameters"]
+        key = documented["parameters"][0]
         assert re.fullmatch(key["schema"]["pattern"], headers[key["name"].lower()])
         assert_matches_schema(body, documented["requestBody"]["content"])
         schema = resolve(documented["requestBody"]["content"]["application/json"]["schema"])

@@ -10,6 +10,7 @@ from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.events import RecoveryRequested
 from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.lost_refunds import reason_to_confirm
 from orderwright.domain.process.lost_shipments import exceeds_lost_capture, has_left
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.pending_calls import is_open
@@ -39,7 +40,7 @@ def recover_first(view: OrderView, key: JobKey, context: Context) -> StepResult 
     if not is_checked and restore.may_affect(require_placed(view)):
         changes = ((process_stream(key.order_id), (RecoveryRequested(at=context.now),)),)
         return StepResult(changes=changes, again_after=_MIN_WAIT)
-    if doubts := recovery.unconfirmed.get((key.step, key.part, key.ordinal)):
+    if doubts := reason_to_confirm(view, (key.step, key.part, key.ordinal)):
         return StepResult(failed=f"the database was restored, and {doubts}. Retry this job only if it is still needed")
     if recovery.unrecorded and (reversal := _start_lost_reversal(view, key, context)):
         return StepResult(changes=reversal)

@@ -10,6 +10,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.payment.events import NO_KEY
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.process.capture_amounts import outstanding_value, parcel_value
 from orderwright.domain.process.jobs import Step
@@ -198,11 +199,16 @@ def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
 
 
 def _approved_refund(payment: payments.Payment, call: Call, refunded: outside.PaymentRefunded, before: datetime) -> int:
-    """Return the number of the refund that this call paid, or 0. One that was approved after the restore is another."""
+    """Return the number of the refund that this call paid, or 0.
+
+    A refund that was approved after the restore is another one, unless it repeats the same request.
+    """
     for number, parcel, share in payment.shares():
-        approved_at = payment.refunds[number].approved_at
+        refund = payment.refunds[number]
         same = (parcel, share.ordinal, share.amount) == (call.subject, call.job.ordinal, refunded.amount)
-        if same and share.is_unsent() and approved_at and approved_at < before:
+        is_in_backup = refund.approved_at is not None and refund.approved_at < before
+        is_repeated = refund.request_digest == refunded.request_digest and refund.request_digest not in {"", NO_KEY}
+        if same and share.is_unsent() and (is_in_backup or is_repeated):
             return number
     return 0
 
@@ -228,6 +234,7 @@ def _reserve(draft: Draft, call: Call, capture_id: str = "") -> None:
         amount=moved.amount if moved else None,
         reference=moved.reference if moved else "",
         capture_id=capture_id,
+        request_digest=answer.request_digest if isinstance(answer, outside.PaymentRefunded) else "",
     )
     _add(draft, payments.PaymentKeysReserved(keys=(reserved,), at=draft.context.now))
 
