@@ -39,8 +39,23 @@ class TooLate(CommandRefused):
     """The goods have shipped. The handler turns this error into the status `too_late`."""
 
 
+class _Summary:
+    """A value whose format specification is the sign between a quantity and its SKU. The default is `x`."""
+
+    __slots__ = ()
+
+    def __str__(self) -> str:
+        return self._summary("x")
+
+    def __format__(self, times: str) -> str:
+        return self._summary(times or "x")
+
+    def _summary(self, times: str) -> str:
+        raise NotImplementedError
+
+
 @dataclass(frozen=True, slots=True)
-class StockChange:
+class StockChange(_Summary):
     """Units added to (positive) or removed from (negative) the stock on hand.
 
     `destination` is set if the units leave in a transfer, or return from a cancelled one.
@@ -51,8 +66,8 @@ class StockChange:
     quantity: int
     destination: str = ""
 
-    def __str__(self) -> str:
-        units = f"{abs(self.quantity)} x {self.sku}"
+    def _summary(self, times: str) -> str:
+        units = f"{abs(self.quantity)} {times} {self.sku}"
         if not self.destination:
             return f"{'add' if self.quantity > 0 else 'write off'} {units} at {self.warehouse}"
         if self.quantity > 0:
@@ -61,7 +76,7 @@ class StockChange:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class IncomingChange:
+class IncomingChange(_Summary):
     """The units of an inbound delivery that are still expected after a command."""
 
     warehouse: str
@@ -70,8 +85,8 @@ class IncomingChange:
     outstanding: int
     expected_on: date | None
 
-    def __str__(self) -> str:
-        units = f"{self.outstanding} x" if self.outstanding else "no more"
+    def _summary(self, times: str) -> str:
+        units = f"{self.outstanding} {times}" if self.outstanding else "no more"
         day = f" on {self.expected_on}" if self.expected_on else ""
         return f"expect {units} {self.sku} at {self.warehouse}{day} in delivery {self.delivery}"
 
@@ -88,7 +103,7 @@ class AddedLine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Effect:
+class Effect(_Summary):
     """The money and goods that a command affects. Workers call the payment gateway after the command returns."""
 
     units: tuple[Units, ...] = ()
@@ -140,7 +155,7 @@ class Effect:
     """The revision of the order on which an edit is based."""
     incoming: tuple[IncomingChange, ...] = ()
 
-    def __str__(self) -> str:
+    def _summary(self, times: str) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
         amounts = {
             f"refund {{}} {self.refund_condition}".strip(): self.refunded,
@@ -157,39 +172,39 @@ class Effect:
             "owe {}": self.owed,
             "charge {} to the new payment": self.surcharge,
         }
-        parts = [f"{units.quantity} x {units.sku}" for units in self.units[:SUMMARY_LINES]]
+        parts = [f"{units.quantity} {times} {units.sku}" for units in self.units[:SUMMARY_LINES]]
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
         if self.total:
-            parts = self._edit_parts(parts, self.total)
+            parts = self._edit_parts(parts, self.total, times)
         parts += [text.format(format_money(amount)) for text, amount in amounts.items() if amount]
         if self.replacement_id:
             parts.append(f"create order {self.replacement_id} free of charge")
-        parts += self._stock_parts()
+        parts += self._stock_parts(times)
         if count := len(self.other_orders):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")
         if self.unbilled:
             parts.append("cancelled or duplicate units not charged")
         return ", ".join(parts)
 
-    def _stock_parts(self) -> list[str]:
-        parts = [str(change) for change in self.stock[:SUMMARY_LINES]]
+    def _stock_parts(self, times: str) -> list[str]:
+        parts = [format(change, times) for change in self.stock[:SUMMARY_LINES]]
         if rest := self.stock[SUMMARY_LINES:]:
             total = sum(change.quantity for change in rest)
             verb = "add" if total > 0 else "transfer" if all(change.destination for change in rest) else "write off"
             parts.append(f"{verb} {abs(total)} unit(s) of {len(rest)} more SKU(s)")
-        parts += [str(change) for change in self.incoming[:SUMMARY_LINES]]
+        parts += [format(change, times) for change in self.incoming[:SUMMARY_LINES]]
         if more := self.incoming[SUMMARY_LINES:]:
             parts.append(f"expect {sum(change.outstanding for change in more)} unit(s) of {len(more)} more SKU(s)")
         return parts
 
-    def _edit_parts(self, removed: list[str], total: Money) -> list[str]:
+    def _edit_parts(self, removed: list[str], total: Money, times: str) -> list[str]:
         parts = [f"remove {text}" for text in removed]
         for line in self.added:
             price = format_money(Money(amount=line.amount, currency=total.currency))
             kind = " (digital, not shipped)" if line.digital else ""
-            parts.append(f"add {line.quantity} x {line.sku}{kind} for {price} as line {line.number}")
-        parts += [f"{units.quantity} x {units.sku} out of stock" for units in self.out_of_stock]
+            parts.append(f"add {line.quantity} {times} {line.sku}{kind} for {price} as line {line.number}")
+        parts += [f"{units.quantity} {times} {units.sku} out of stock" for units in self.out_of_stock]
         parts += [f"repack parcel {number}" for number in self.changed_parcels]
         return [*parts, f"based on revision {self.revision}", f"new total {format_money(total)}"]
 

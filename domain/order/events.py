@@ -12,8 +12,13 @@ from msgspec import Struct
 
 from orderwright.domain.bundles import BundleLine, ordered_lines
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.event_summary_formatting import format_count, format_origin, format_time, format_units
-from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.event_summary_formatting import (
+    format_count,
+    format_origin,
+    format_parcel,
+    format_time,
+    format_units,
+)
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note, Person, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
@@ -454,7 +459,7 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
     excludes: Literal["", "warehouse", "skus"] = ""
 
     def summary(self) -> str:
-        return f"{format_units(self.units)} removed from {decode_id(self.fulfillment_id)}, to be reallocated"
+        return f"{format_units(self.units)} removed from {format_parcel(self.fulfillment_id)}, to be reallocated"
 
 
 class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
@@ -473,7 +478,7 @@ class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         state = "no longer cancelled, and " if self.was_cancelled else ""
-        return f"{format_units(self.added.units)} {state}added to {decode_id(self.added.fulfillment_id)}"
+        return f"{format_units(self.added.units)} {state}added to {format_parcel(self.added.fulfillment_id)}"
 
 
 class OrderClosed(TimelineEvent, frozen=True, kw_only=True):

@@ -8,7 +8,6 @@ The browser submits the form twice, and the server stores nothing in between:
 For backward compatibility, the server applies the action immediately if the form has no `confirmed` field.
 """
 
-import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -121,8 +120,7 @@ def describe(effect: Effect, action: str) -> str:
         units = f"{sum(item.quantity for item in effect.units)} units in {len(effect.units)} lines"
     if delivery := _describe_delivery(effect):
         effect = replace(effect, stock=(), incoming=())
-    consequences = ", ".join(filter(None, (delivery, str(replace(effect, units=())))))
-    consequences = re.sub(r"((?:add|write off|expect|transfer|take back) \d+) x ", rf"\1 {TIMES} ", consequences)
+    consequences = ", ".join(filter(None, (delivery, format(replace(effect, units=()), TIMES))))
     if action:
         text = " and ".join(filter(None, (action.replace("{units}", units), consequences)))
     else:
@@ -137,15 +135,17 @@ def _describe_delivery(effect: Effect) -> str:
     [incoming] = effect.incoming
     match effect.stock:
         case [] if incoming.outstanding:
-            return str(incoming)
+            return format(incoming, TIMES)
         case []:
             return f"stop expecting {incoming.sku} at {incoming.warehouse} in delivery {incoming.delivery}"
         case [StockChange(destination="") as receipt]:
-            return f"{receipt}, leaving {incoming.outstanding or 'none'} outstanding"
+            return f"{receipt:{TIMES}}, leaving {incoming.outstanding or 'none'} outstanding"
         case [sent] if incoming.outstanding:
-            return f"{sent}, to arrive on {incoming.expected_on}" if incoming.expected_on else str(sent)
+            return (
+                f"{sent:{TIMES}}, to arrive on {incoming.expected_on}" if incoming.expected_on else format(sent, TIMES)
+            )
         case _:  # lost units return to the sending warehouse, which then writes them off
-            return f"{effect.stock[-1]} instead of receiving the units at {incoming.warehouse}"
+            return f"{effect.stock[-1]:{TIMES}} instead of receiving the units at {incoming.warehouse}"
 
 
 def _unit_texts(units: Sequence[Units]) -> list[str]:
