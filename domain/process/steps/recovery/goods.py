@@ -22,13 +22,14 @@ from orderwright.domain.process.steps.context import (
     on_fulfillment,
     on_stocks,
     parcel_stock,
+    request_check,
     require_placed,
 )
 from orderwright.domain.process.steps.recovery.draft import Call, Draft
 from orderwright.domain.process.steps.surplus_acceptance import accept_units
 from orderwright.domain.process.surplus import cancelled_surplus
 from orderwright.domain.stock import ConfirmShipped
-from orderwright.domain.streams import fulfillment_id, fulfillment_stream
+from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
 from orderwright.domain.values import Money
 
 _CONCLUDE: Mapping[Step, Callable[[OrderView, JobKey, outside.Answer, Context], StepResult]] = {
@@ -119,6 +120,21 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
     return ((fulfillment_stream(view.order_id, number), (handed_over,)), *on_stocks(context, deductions))
 
 
+def question_later_count(view: OrderView, number: int, context: Context) -> Changes:
+    """Ask for a new count if the parcel's units may have been missing from one, so that they are deducted twice."""
+    parcel, restore = view.fulfillments[number], context.restore
+    is_asked = any(check.cause == "deduction" for check in parcel.checks)
+    if restore is None or parcel.created is None or parcel.is_untracked() or is_asked:
+        return ()
+    doubtful = []
+    for units in parcel.units:
+        stream = stock_stream(parcel.created.warehouse, units.sku)
+        counted_at = context.stock[stream].counted_at if stream in context.stock else None
+        if counted_at and counted_at > restore.since:
+            doubtful.append(units)
+    return request_check(view, number, "deduction", doubtful, context)
+
+
 def _plan(draft: Draft, number: int) -> str:
     """Allocate stock if the parcel does not exist. Return why that is not possible, or ""."""
     order = draft.view.order
@@ -157,6 +173,8 @@ def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, 
     parcel = draft.view.fulfillments[number]
     if (paid or shipment) and not (parcel.handed_over or parcel.stood_down or parcel.open):
         draft.apply(record_shipment(draft.view, number, draft.context, *(shipment or ())))
+    if draft.view.fulfillments[number].handed_over:
+        draft.apply(question_later_count(draft.view, number, draft.context))
 
 
 def _next_call(draft: Draft, number: int) -> Call | None:

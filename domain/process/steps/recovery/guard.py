@@ -22,7 +22,7 @@ from orderwright.domain.process.steps.context import (
     parcel_stock,
     require_placed,
 )
-from orderwright.domain.process.steps.recovery.goods import record_shipment
+from orderwright.domain.process.steps.recovery.goods import question_later_count, record_shipment
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
 
 _DISPATCH_CALLS = {Step.LABEL: "label", Step.PICK: "pick", Step.HAND_OVER: "scan"}
@@ -73,6 +73,8 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
         return StepResult(
             changes=on_order(view, PlaceHold(reason=HoldReason.RECOVERY, note=note, by="recovery", at=context.now))
         )
+    if check := question_later_count(view, key.part, context):
+        return StepResult(changes=check)
     series, lost = (
         f"{fulfillment_id(key.order_id, key.part)}:{_DISPATCH_CALLS[key.step]}",
         view.process.recovery.unrecorded,
