@@ -1,14 +1,17 @@
 """The stock aggregate: on-hand, allocated and backordered quantities of one SKU at one warehouse.
 
-Units that are allocated to an order still count as on hand until their parcel ships. Backorders are served first-in,
-first-out. A new order can use only the units that are neither allocated nor needed for a backorder.
+Units that are allocated to an order still count as on hand until their parcel ships. A new order can use only the units
+that are neither allocated nor needed for a backorder; `backorder_queue.py` has the rule.
 
 Incoming units are not on hand and are never allocated. A transfer removes units at its origin and makes them incoming
 at its destination, where they are in transit until they are received.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
+from fractions import Fraction
+from itertools import islice
 from typing import ClassVar, NamedTuple, assert_never
 
 from msgspec import Struct, convert, field
@@ -48,10 +51,20 @@ class StockBackordered(Event, frozen=True, kw_only=True):
 
     `quantity` is the total number of units that the order now waits for. Changing it does not move the order in the
     queue. An order with a quantity of 0 stays in the queue but does not block later orders.
+
+    `since` is the order's place among the orders that wait at any warehouse. The order does not count `reserved`
+    of the units as missing, such as those of a `ship-complete` order that are in stock. `only_at` lists the warehouses
+    that may ship the order, if not all may. With `bundled`, some of the units are components of a bundle.
     """
+
+    SCHEMA: ClassVar[int] = 2
 
     order_id: str
     quantity: int
+    since: datetime | None = None
+    reserved: int = 0
+    only_at: tuple[str, ...] = ()
+    bundled: bool = False
 
 
 class BackorderWithdrawn(Event, frozen=True, kw_only=True):
@@ -172,15 +185,26 @@ class Receive(Struct, frozen=True, kw_only=True):
 class Allocate(Struct, frozen=True, kw_only=True):
     """Allocate units to a parcel. Any backorder of the order must be updated with a separate command.
 
-    With `additional`, the parcel may already have an allocation. With `ahead_of_queue`, backorders do not count,
-    because the units were the order's a moment ago or have already left.
+    The caller checks that no older order needs the units. With `additional`, the parcel may already have an allocation.
     """
 
     fulfillment_id: str
     order_id: str
     quantity: int
     additional: bool = False
-    ahead_of_queue: bool = False
+    ahead_of_queue: bool = True
+
+
+class Claim(Struct, frozen=True, kw_only=True, gc=False):
+    """The terms on which an order waits. See `StockBackordered`."""
+
+    since: datetime | None = None
+    reserved: int = 0
+    only_at: tuple[str, ...] = ()
+    bundled: bool = False
+
+
+_PLAIN_CLAIM = Claim()
 
 
 class Backorder(Struct, frozen=True, kw_only=True):
@@ -188,6 +212,7 @@ class Backorder(Struct, frozen=True, kw_only=True):
 
     order_id: str
     quantity: int
+    claim: Claim = _PLAIN_CLAIM
 
 
 class Leave(Struct, frozen=True, kw_only=True):
@@ -260,7 +285,8 @@ class Incoming(Struct, frozen=True, kw_only=True):
 class Stock(Struct, frozen=True, kw_only=True):
     """Current stock levels. `allocations` is keyed by fulfillment ID; `backorders` by order ID, oldest first.
 
-    `incoming` is keyed by delivery ID. `counted_at` is the time of the latest count.
+    `claims` has the terms of the backorders. `incoming` is keyed by delivery ID. `counted_at` is the time of the latest
+    count.
     """
 
     on_hand: int = 0
@@ -270,6 +296,7 @@ class Stock(Struct, frozen=True, kw_only=True):
     backorders: Mapping[str, int] = field(default_factory=dict)
     incoming: Mapping[str, Incoming] = field(default_factory=dict)
     counted_at: datetime | None = None
+    claims: Mapping[str, Claim] = field(default_factory=dict)
 
     def unallocated(self) -> int:
         """Return the quantity on hand that belongs to no parcel."""
@@ -279,38 +306,9 @@ class Stock(Struct, frozen=True, kw_only=True):
         """Return the quantity available to a new order. Negative if backorders exceed the unallocated stock."""
         return self.on_hand - self.allocated - self.backordered
 
-    def available_to(self, order_id: str) -> int:
-        """Return the quantity available to this order: unallocated stock less the backorders ahead of it."""
-        if order_id not in self.backorders:
-            return max(0, self.available())
-        free = self.on_hand - self.allocated
-        for queued, quantity in self.backorders.items():
-            if queued == order_id or free <= 0:
-                break
-            free -= quantity
-        return max(0, free)
-
-    def fillable(self) -> dict[str, int]:
-        """Return the quantity that each backordered order could get now, in queue order, omitting zeros."""
-        free = self.on_hand - self.allocated
-        served = {}
-        for order_id, quantity in self.backorders.items():
-            if free <= 0:
-                break
-            if quantity:
-                served[order_id] = min(free, quantity)
-                free -= quantity
-        return served
-
-    def gainers(self, before: "Stock") -> list[str]:
-        """Return the backordered orders that can get more units now than `before`, in queue order.
-
-        Filling a backorder frees nothing for later orders, so that common case does not scan the queue.
-        """
-        if not _may_fill_more(before, self):
-            return []
-        fillable_before = before.fillable()
-        return [order_id for order_id, units in self.fillable().items() if units > fillable_before.get(order_id, 0)]
+    def claim_of(self, order_id: str) -> Claim:
+        """Return the terms of an order's backorder. Earlier releases recorded none."""
+        return self.claims.get(order_id, _PLAIN_CLAIM)
 
 
 def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
@@ -323,12 +321,9 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
             return _receive(command, stock)
         case Allocate():
             return _allocate(command, stock)
-        case Backorder(order_id=order_id, quantity=quantity):
-            return (
-                []
-                if stock.backorders.get(order_id) == quantity
-                else [StockBackordered(order_id=order_id, quantity=quantity)]
-            )
+        case Backorder(order_id=order_id, quantity=quantity, claim=claim):
+            is_same = stock.backorders.get(order_id) == quantity and stock.claim_of(order_id) == claim
+            return [] if is_same else [StockBackordered(order_id=order_id, quantity=quantity, **asdict(claim))]
         case Leave(order_id=order_id):
             return [BackorderWithdrawn(order_id=order_id)] if order_id in stock.backorders else []
         case Release(fulfillment_id=fulfillment_id, quantity=quantity):
@@ -397,7 +392,7 @@ def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
         return []
     if command.quantity <= 0:
         raise CommandRefused("must be at least 1", field="quantity")
-    if command.quantity > (stock.unallocated() if command.ahead_of_queue else stock.available_to(command.order_id)):
+    if command.quantity > stock.unallocated():
         raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
     return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
 
@@ -425,10 +420,13 @@ def _expect(command: Expect, stock: Stock) -> Sequence[StockEvent]:
     return [StockExpected(delivery=command.delivery, by=command.by, at=command.at, **asdict(after))]
 
 
-def _may_fill_more(before: "Stock | _UndoRecord", after: Stock) -> bool:
-    """Check from the totals alone whether any backordered order might now get more units."""
-    freed = (after.on_hand - after.allocated) - (before.on_hand - before.allocated)
-    return freed + max(0, before.backordered - after.backordered) > 0
+class Effect(NamedTuple):
+    """What some events did to the totals. `moved` means that a waiting order changed its place or its warehouses."""
+
+    freed: int
+    had_stock: bool
+    was_short: bool
+    moved: bool
 
 
 class _UndoRecord(NamedTuple):
@@ -441,14 +439,15 @@ class _UndoRecord(NamedTuple):
     incoming: Mapping[str, Incoming]
     counted_at: datetime | None
     entry: int | None = None
-    position: int = 0
+    position: Fraction | int = 0
+    claim: Claim = _PLAIN_CLAIM
 
 
 class Ledger:
     """Mutable, versioned stock state. Applying an event takes constant time regardless of the number of open orders.
 
     Unlike the immutable `Stock`, it is not copied for every command. Events applied with `propose` can be undone with
-    `take_back` until `settle` is called.
+    `take_back` until `settle` is called. `demand` has the backordered units by `Claim.only_at` and `Claim.bundled`.
     """
 
     def __init__(self, stock: Stock | None = None, version: int = 0) -> None:
@@ -461,7 +460,11 @@ class Ledger:
         self._backorders = dict(start.backorders)
         self._incoming = start.incoming  # replaced on every change, so that undo records can share it
         self._counted_at = start.counted_at
-        self._positions = {order_id: position for position, order_id in enumerate(start.backorders)}
+        self._claims = dict(start.claims)
+        self.demand = Counter[tuple[tuple[str, ...], bool]]()
+        for order_id in start.backorders:
+            self._count_demand(order_id, 1)
+        self._positions: dict[str, Fraction | int] = {name: position for position, name in enumerate(start.backorders)}
         self._next_position = len(self._positions)
         self._proposed: list[_UndoRecord] = []
 
@@ -479,7 +482,12 @@ class Ledger:
             backorders=self._backorders,
             incoming=self._incoming,
             counted_at=self._counted_at,
+            claims=self._claims,
         )
+
+    def last_since(self) -> datetime | None:
+        """Return the place of the last order in the queue."""
+        return self._claim_of(next(reversed(self._backorders), "")).since
 
     def apply(self, event: StockEvent) -> None:
         """Apply a committed event."""
@@ -489,13 +497,12 @@ class Ledger:
                 self._allocated += quantity
             case StockBackordered(order_id=order_id, quantity=quantity):
                 self._backordered += quantity - self._backorders.get(order_id, 0)
-                self._backorders[order_id] = quantity
+                self._set_backorder(order_id, quantity, convert(event, Claim, from_attributes=True))
                 if order_id not in self._positions:
-                    self._positions[order_id] = self._next_position
-                    self._next_position += 1
+                    self._join(order_id, event.since)
             case BackorderWithdrawn(order_id=order_id):
-                self._backordered -= self._backorders.pop(order_id, 0)
-                self._positions.pop(order_id, None)
+                self._backordered -= self._backorders.get(order_id, 0)
+                self._remove_backorder(order_id)
             case AllocationReleased(fulfillment_id=fulfillment_id, quantity=quantity):
                 self._reduce_allocation(fulfillment_id, quantity)
             case StockShipped(fulfillment_id=fulfillment_id, quantity=quantity):
@@ -507,16 +514,18 @@ class Ledger:
 
     def propose(self, event: StockEvent) -> None:
         """Apply an uncommitted event so that it can be undone."""
-        entry, position = None, 0
+        entry, claim = None, _PLAIN_CLAIM
+        position: Fraction | int = 0
         match event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
                 entry, position = self._backorders.get(order_id), self._positions.get(order_id, 0)
+                claim = self._claim_of(order_id)
             case StockAllocated() | AllocationReleased() | StockShipped():
                 entry = self._allocations.get(event.fulfillment_id)
             case _:
                 pass  # only the totals and the incoming deliveries change
         totals = self._on_hand, self._allocated, self._backordered
-        self._proposed.append(_UndoRecord(event, *totals, self._incoming, self._counted_at, entry, position))
+        self._proposed.append(_UndoRecord(event, *totals, self._incoming, self._counted_at, entry, position, claim))
         self.apply(event)
 
     def take_back(self) -> None:
@@ -543,18 +552,32 @@ class Ledger:
         self._proposed.clear()
         return count
 
-    def gainers(self, since: int) -> list[str]:
-        """Return the backordered orders that can get more units than at version `since`. See `Stock.gainers`."""
-        proposed = self._proposed[since - self.version :] if since < self.version else []
-        if not (proposed and self._backordered) or not _may_fill_more(proposed[0], self.stock()):
-            return []
-        fillable_now = self.stock().fillable()
-        for _ in proposed:
+    def rewind(self, count: int) -> list[StockEvent]:
+        """Undo the latest `count` proposed events and return them, oldest first."""
+        events = [change.event for change in self._latest(count)]
+        for _ in events:
             self.take_back()
-        fillable_before = self.stock().fillable()
-        for change in proposed:
-            self.propose(change.event)
-        return [order_id for order_id, units in fillable_now.items() if units > fillable_before.get(order_id, 0)]
+        return events
+
+    def effect(self, count: int) -> Effect:
+        """Return the effect of the latest `count` proposed events. Units that a backorder gives up count as freed."""
+        changes, stock = self._latest(count), self.stock()
+        before = changes[0] if changes else stock
+        unallocated = before.on_hand - before.allocated
+        moved = any(
+            (change.claim.since, change.claim.only_at) != (change.event.since, change.event.only_at)
+            for change in changes
+            if change.entry and isinstance(change.event, StockBackordered)
+        )
+        return Effect(
+            freed=stock.unallocated() - unallocated + max(0, before.backordered - stock.backordered),
+            had_stock=unallocated > 0,
+            was_short=unallocated < before.backordered,
+            moved=moved,
+        )
+
+    def _latest(self, count: int) -> list[_UndoRecord]:
+        return self._proposed[len(self._proposed) - count :]
 
     def _book(self, event: BookingEvent) -> None:
         self._on_hand += sum(movements(event).values())
@@ -585,14 +608,58 @@ class Ledger:
         else:
             self._allocations.pop(fulfillment_id, None)
 
+    def _claim_of(self, order_id: str) -> Claim:
+        return self._claims.get(order_id, _PLAIN_CLAIM)
+
+    def _count_demand(self, order_id: str, sign: int) -> None:
+        claim = self._claim_of(order_id)
+        self.demand[claim.only_at, claim.bundled] += sign * self._backorders.get(order_id, 0)
+
+    def _set_backorder(self, order_id: str, quantity: int, claim: Claim) -> None:
+        self._count_demand(order_id, -1)
+        self._backorders[order_id] = quantity
+        if claim == _PLAIN_CLAIM:  # as in the snapshots of earlier releases
+            self._claims.pop(order_id, None)
+        else:
+            self._claims[order_id] = claim
+        self._count_demand(order_id, 1)
+
+    def _remove_backorder(self, order_id: str) -> None:
+        self._count_demand(order_id, -1)
+        self._backorders.pop(order_id, None)
+        self._claims.pop(order_id, None)
+        self._positions.pop(order_id, None)
+
+    def _join(self, order_id: str, since: datetime | None) -> None:
+        """Give the order that was just appended its position. An order that has lost its units can come before others."""
+        position: Fraction | int = self._next_position
+        ahead: Fraction | int = -1
+        for other in islice(reversed(self._backorders), 1, None):
+            other_since = self._claim_of(other).since
+            if not (since and other_since and since < other_since):
+                ahead = self._positions[other]
+                break
+            position = self._positions[other]
+        if position == self._next_position:
+            self._positions[order_id] = position
+            self._next_position += 1
+        else:
+            self._positions[order_id] = Fraction(ahead + position, 2)
+            self._sort()
+
     def _restore_backorder(self, order_id: str, change: _UndoRecord) -> None:
-        """Undo a backorder change. Reinserting a removed order sorts the whole queue, but that is rare."""
+        """Undo a backorder change."""
         if change.entry is None:
-            self._backorders.pop(order_id, None)
-            self._positions.pop(order_id, None)
+            self._remove_backorder(order_id)
             return
         was_removed = order_id not in self._backorders
-        self._backorders[order_id] = change.entry
+        self._set_backorder(order_id, change.entry, change.claim)
         self._positions[order_id] = change.position
         if was_removed:
-            self._backorders = dict(sorted(self._backorders.items(), key=lambda entry: self._positions[entry[0]]))
+            self._sort()
+
+    def _sort(self) -> None:
+        """Sort the whole queue, which is rarely needed."""
+        self._backorders = {
+            name: self._backorders[name] for name in sorted(self._backorders, key=self._positions.__getitem__)
+        }

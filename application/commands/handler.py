@@ -4,7 +4,7 @@ The handler checks the idempotency key, applies the business rules, stores the n
 notifies the workers.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -30,7 +30,6 @@ from orderwright.application.commands.result import (
     TooLate,
     require_effect,
 )
-from orderwright.application.commands.stock_changes import at_other_warehouses
 from orderwright.application.commands.stock_handler import StockHandler, stock_changes
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
@@ -46,7 +45,7 @@ from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere, require_placed
+from orderwright.domain.process.steps.context import at_all_warehouses, require_placed
 from orderwright.domain.process.warehouse_selection import Warehouse
 
 MAX_ATTEMPTS = 10
@@ -133,7 +132,13 @@ class CommandHandler:
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
-            return self._change_order(command, view, context, meta, expect)
+            own = set(command.stock_streams(view))
+            everywhere = at_all_warehouses(own, self.warehouses)
+            # Few changes free units, so only those read the other warehouses, where orders may wait for them.
+            with suppress(_MoreStockNeeded):
+                streams = everywhere if command.adds_stock else own
+                return self._change_order(command, view, context, meta, expect, streams)
+            return self._change_order(command, view, context, meta, expect, everywhere)
         except TooLate as refusal:
             return CommandResult(status=Status.TOO_LATE, refusal=refusal)
         except CommandRefused:
@@ -147,13 +152,17 @@ class CommandHandler:
             raise VersionConflict(newer[0].stream, expected=view.versions[newer[0].stream], current=newer[0].version)
 
     def _change_order(
-        self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta, expect: Effect | None
+        self,
+        command: OrderCommand,
+        view: OrderView,
+        context: CommandContext,
+        meta: Meta,
+        expect: Effect | None,
+        own: set[str],
     ) -> CommandResult:
         target: TransactionalStore | StockTransaction = self.store
-        own = sorted(command.stock_streams(view))
-        others = {stream: at_other_warehouses(stream, self.warehouses) for stream in own if command.adds_stock}
         read = self._streams_of(command.new_skus(view), context) if command.reads_new_stock else []
-        streams, orders = sorted(set(own).union(read, *others.values())), [view.order_id, *context.linked]
+        streams, orders = sorted(own.union(read)), [view.order_id, *context.linked]
         with ExitStack() as stack:
             if streams or context.linked:
                 cache = self._read_stock(streams, dry_run=context.dry_run)
@@ -161,9 +170,11 @@ class CommandHandler:
                 context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
-            if others:
+            if own and command.adds_stock:
                 refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
-            waiting = _waiting_orders(context.stock, others) if others else []
+            if context.stock.has_freed_units() and own != at_all_warehouses(own, self.warehouses):
+                raise _MoreStockNeeded
+            waiting = context.stock.newly_fillable_orders(0)
             result = _order_result(command, change, waiting, context)
             require_effect(result.effect, expect)
             if context.dry_run or not change.events:
@@ -196,10 +207,8 @@ def _meta(command: OrderCommand, key: str, actor: str) -> Meta:
     return Meta(command_id=identity, causation_id=identity, actor=actor)
 
 
-def _waiting_orders(book: StockBook, other_warehouses: Mapping[str, Sequence[str]]) -> list[str]:
-    """Return the backordered orders that can use the units which a command added to these stock streams."""
-    elsewhere = [o for stream, others in other_warehouses.items() for o in backordered_elsewhere(book, stream, others)]
-    return list(dict.fromkeys([*book.newly_fillable_orders(0), *elsewhere]))
+class _MoreStockNeeded(Exception):
+    """The command freed units, and the same SKUs at the other warehouses were not loaded."""
 
 
 def _repeated_result(

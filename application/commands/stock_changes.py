@@ -28,7 +28,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.steps import Context
 from orderwright.domain.process.steps import stock_losses as losses
-from orderwright.domain.process.steps.context import Changes, StockBook, after, backordered_elsewhere
+from orderwright.domain.process.steps.context import Changes, StockBook, after, at_all_warehouses
 from orderwright.domain.streams import fulfillment_number, split_fulfillment_id, warehouse_and_sku
 
 MAX_ORDERS = 1_000  # per transaction
@@ -56,7 +56,7 @@ class StockAddition:
     def book(self, cache: StockCache, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append one request per plan, each with its own command ID. Any error, even from `check`, rolls all back."""
         changed = {stream for plan, _ in self.plans for stream, _ in plan.changes}
-        streams = {name for stream in changed for name in (stream, *at_other_warehouses(stream, self.warehouses))}
+        streams = at_all_warehouses(changed, self.warehouses)
         cache.read([stream for stream in streams if stream not in cache])
         if dry_run or not streams:
             return self._decide(cache.book(streams), streams, self.store.bundles)
@@ -73,9 +73,7 @@ class StockAddition:
         return booking
 
     def _decide(self, book: StockBook, streams: Collection[str], bundles: BundleStore) -> Booking:
-        """Give new units to the orders waiting at their warehouse first, then to those waiting at others."""
         mark, requests = book.savepoint(), []
-        elsewhere: list[str] = []
         incoming: list[IncomingChange] = []
         for plan, meta in self.plans:
             before = {stream: book[stream] for stream, _ in plan.changes}
@@ -85,12 +83,8 @@ class StockAddition:
             requests.append(AppendRequest(lock=events[0][0], expected=expected, events=events, meta=meta))
             for stream, old in before.items():
                 incoming += _incoming_changes(stream, old, book[stream])
-                if book[stream].on_hand > old.on_hand:
-                    # Do not postpone an order that the existing stock already covers, or it could wait forever.
-                    others, covered = at_other_warehouses(stream, self.warehouses), old.available() if self.delay else 0
-                    elsewhere += backordered_elsewhere(book, stream, others, covered)
         refuse_bundle_stock(bundles, book, streams, [event for request in requests for event in request.events])
-        orders = list(dict.fromkeys([*book.newly_fillable_orders(mark), *elsewhere]))
+        orders = book.newly_fillable_orders(mark)
         if orders and not self.delay:
             requests[-1] = replace(requests[-1], due_now=orders)
         return Booking(requests, orders, [plan.notice for plan, _ in self.plans], incoming)
@@ -147,12 +141,6 @@ def _incoming_changes(stream: str, before: stocks.Stock, after: stocks.Stock) ->
             )
 
 
-def at_other_warehouses(stream: str, warehouses: Sequence[str]) -> list[str]:
-    """Return the stock streams of the same SKU at the other warehouses."""
-    _, sku = warehouse_and_sku(stream)
-    return [other for warehouse in warehouses if (other := stock_stream(warehouse, sku)) != stream]
-
-
 class _LossPlan(NamedTuple):
     """The units that each parcel loses, and a packed parcel that a count may have missed."""
 
@@ -166,7 +154,8 @@ class _LossPlan(NamedTuple):
 class StockLoss:
     """One attempt to store a plan that starts with a negative stock adjustment."""
 
-    def __init__(self, store: TransactionalStore, policy: Policy, plan: StockPlan) -> None:
+    def __init__(self, store: TransactionalStore, policy: Policy, warehouses: Sequence[str], plan: StockPlan) -> None:
+        self._warehouses = warehouses
         self._store = store
         self._policy = policy
         self._change = plan
@@ -180,6 +169,7 @@ class StockLoss:
         plan, version = self._plan(unlocked[self._stream]), unlocked.version(self._stream)
         locked, streams = _order_ids(plan.parcels()), self._streams(plan)
         if len(streams) > 1:
+            streams = sorted(at_all_warehouses(streams, self._warehouses))  # to wake the orders that wait there
             cache.read(streams)
         with self._store.transaction() as transaction:
             book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])

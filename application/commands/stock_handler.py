@@ -109,7 +109,7 @@ class StockHandler:
         if len(plans) > 1:
             raise CommandRefused("a write-off affects parcels, so it must be recorded separately")
         [(plan, meta)] = plans
-        return StockLoss(self.store, self.policy, plan).book(cache, meta, check, dry_run=self.dry_run)
+        return StockLoss(self.store, self.policy, self.warehouses, plan).book(cache, meta, check, dry_run=self.dry_run)
 
     def _meta(self, command: StockCommand) -> Meta:
         identity = _command_id(command, self.key)

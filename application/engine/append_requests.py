@@ -26,5 +26,5 @@ def build_append_request(
         meta=meta,
         new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in before.desired_jobs),
         dropped=sorted(before.desired_jobs.keys() - after.desired_jobs.keys()),
-        due_now=after.expedited(before.desired_jobs),
+        due_now=after.expedited(before),
     )

@@ -38,13 +38,14 @@ from orderwright.application.ports.store import (
     StockTransaction,
     Transaction,
 )
-from orderwright.domain.outside import LostCalls
+from orderwright.domain.outside import LostCalls, ParcelAccepted
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.process.restore import Restore
 from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.steps.context import at_all_warehouses
 from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.process.steps.recovery import stock_to_record
 from orderwright.domain.process.warehouse_selection import Warehouse
@@ -191,7 +192,7 @@ class BatchProcessor:
         """Return the stock streams to lock for this order.
 
         For the last response before allocation, include the stock to allocate only if it is cached. That saves an
-        append without delaying the response.
+        append without delaying the response. Units that a step frees can serve an order that waits at any warehouse.
         """
         view = self.orders[order_id].view
         needed: set[str] = set()
@@ -205,7 +206,10 @@ class BatchProcessor:
                 if _precedes_allocation(view, job.key) and options.carry and Step.ALLOCATE in options.steps:
                     planned = steps.stock_to_begin(view, job.key._replace(step=Step.ALLOCATE), self.warehouses)
                     needed |= planned if all(stream in self.stock for stream in planned) else set()
-        return needed
+        only_ships = not inputs.to_start and all(isinstance(answer, ParcelAccepted) for _, answer in inputs.responses)
+        if only_ships or not needed or len(self.warehouses) == 1:
+            return needed
+        return at_all_warehouses(needed, [warehouse.id for warehouse in self.warehouses])
 
     def _next_part(self, pending: Mapping[str, Inputs], stock_streams: Mapping[str, set[str]]) -> dict[str, Inputs]:
         """Return as many leading orders as fit in one transaction. With a warm cache, that is normally all of them."""

@@ -69,12 +69,24 @@ class LoadedOrder(Struct, frozen=True, kw_only=True):
         desired_jobs = {desired.key: desired for desired in processes.react(view, policy)}
         return cls(view=view, desired_jobs=desired_jobs, traceparent=traceparent)
 
-    def expedited(self, before: Mapping[JobKey, DesiredJob]) -> list[str]:
-        """Return this order's ID in a list if a previously delayed job is now due, otherwise an empty list."""
-        expedited = any(
-            desired.due is None and key in before and before[key].due for key, desired in self.desired_jobs.items()
-        )
-        return [self.view.order_id] if expedited else []
+    def expedited(self, before: Self) -> list[str]:
+        """Return this order's ID in a list if its `allocate` job must run now, whenever its row says it is due.
+
+        A waiting order looks at the stock again after it has changed, and after any time in which it had no such job,
+        because it then missed the stock that arrived.
+        """
+        order = self.view.order
+        key = JobKey(self.view.order_id, Step.ALLOCATE, 0, before.view.order.plans + 1)
+        job, earlier = self.desired_jobs.get(key), before.desired_jobs.get(key)
+        if job is None or self.view is before.view:
+            return []
+        if earlier is None:
+            is_due = bool(order.backorders and job.due)
+        elif order.backorders:
+            is_due = job.due is None or order != before.view.order
+        else:
+            is_due = job.due is None and earlier.due is not None
+        return [self.view.order_id] if is_due else []
 
 
 class AdvanceResult(Struct, frozen=True, kw_only=True):
@@ -160,6 +172,7 @@ def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, options:
 
 class _OrderRunner:
     def __init__(self, order: LoadedOrder, context: Context, options: RunnerOptions) -> None:
+        self._initial = order
         self._initial_jobs = order.desired_jobs
         self._view = order.view
         self._traceparent = order.traceparent
@@ -237,7 +250,7 @@ class _OrderRunner:
         self._requeue_skipped_jobs(required)
         self._fail_jobs_without_progress(touched, required)
         settled = [self._disposition(job, required) for job in touched.values()]
-        waiting = [*self._current().expedited(self._initial_jobs), *self._waiting_for_freed_stock()]
+        waiting = [*self._current().expedited(self._initial), *self._waiting_for_freed_stock()]
         before = self._initial_jobs
         deferred = {job.key for job in self._deferred}
         carried = {key for key in self._carried if key in required and (key in self._calls or key in deferred)}
@@ -284,7 +297,7 @@ class _OrderRunner:
                 self._handle_error(job, Poison(f"{key} made no progress"))
 
     def _waiting_for_freed_stock(self) -> list[str]:
-        """Return other orders that can use the stock just released, longest waiting first for each SKU."""
+        """Return other orders that can use the stock just released, longest waiting first."""
         waiting = self._context.stock.newly_fillable_orders(self._stock_before)
         return [order_id for order_id in waiting if order_id != self._view.order_id]
 

@@ -77,6 +77,8 @@ class Order(Struct, frozen=True, kw_only=True):
     - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
     - `holds`: the active holds by name (see `holds.py`). `all_holds` also includes those that have ended.
     - `planned_at`: None if stock allocation is due immediately, as for a new order or after a hold is released.
+    - `first_planned_at`: the time of the first allocation, which is the order's age in the backorder queues.
+    - `reserves_stock`: the backorders are not paused. They can all be 0 after a `ship-complete` order was reduced.
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
     - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
@@ -96,6 +98,8 @@ class Order(Struct, frozen=True, kw_only=True):
     all_holds: tuple[Hold, ...] = ()
     plans: int = 0
     planned_at: datetime | None = None
+    first_planned_at: datetime | None = None
+    reserves_stock: bool = False
     short_since: datetime | None = None
     assignments: tuple[Assignment, ...] = ()
     backorders: tuple[Backorder, ...] = ()
@@ -201,12 +205,15 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
         case HoldReleased():
             holds = {name: hold for name, hold in order.holds.items() if name != (event.name or event.reason)}
             excluded = () if event.reason is HoldReason.NO_WAREHOUSE else order.excluded
-            return replace(order, holds=holds, planned_at=None, excluded=excluded)
+            reserves = order.reserves_stock or bool(order.backorders and not holds)
+            return replace(order, holds=holds, planned_at=None, excluded=excluded, reserves_stock=reserves)
         case FulfillmentPlanned():
             planned = replace(
                 order,
                 plans=order.plans + 1,
                 planned_at=event.at,
+                first_planned_at=order.first_planned_at or event.at,
+                reserves_stock=has_backordered_units(event.backorders),
                 short_since=(order.short_since or event.at) if has_backordered_units(event.backorders) else None,
                 assignments=order.assignments + event.assignments,
                 backorders=event.backorders,
@@ -314,6 +321,7 @@ def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended | OrderE
         order,
         assignments=tuple([reduced.get(a.fulfillment_id, a) for a in kept]),
         backorders=event.backorders,
+        reserves_stock=has_backordered_units(event.backorders) or (order.reserves_stock and bool(event.backorders)),
         short_since=order.short_since if has_backordered_units(event.backorders) else None,
     )
 

@@ -1,12 +1,13 @@
 """Compute when backordered units will be in stock, by matching the backorder queues to the incoming deliveries.
 
-The rules mirror allocation. A warehouse serves its own queue first, oldest order first, and the rest of its stock
-serves the queues of other warehouses. The dates assume that each delivery is received on time and in one piece.
+The rule is that of `backorder_queue.py`: an order gets what the older orders leave, at any warehouse. Where it is open
+from which warehouse they will ship, the date assumes the worst. It also assumes that each delivery is received on time.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime, timedelta, tzinfo
+from itertools import product
 from typing import NamedTuple
 
 from msgspec import Struct, field
@@ -15,7 +16,6 @@ from msgspec.structs import replace
 from orderwright.domain.order import Order, OrderPlaced, Service, ShippingPolicy
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import by_sku
-from orderwright.domain.values import Units
 
 
 class PromiseRules(Struct, frozen=True, kw_only=True):
@@ -39,23 +39,25 @@ class Arrival(NamedTuple):
     units: int
 
 
-class Place(NamedTuple):
-    """An order's place in a queue: the units that the orders `ahead` claim, its own `claim`, and its backorder."""
+class Queued(NamedTuple):
+    """Units that wait at a warehouse: `local` ones can come only from there, and `flexible` ones also from others."""
 
-    ahead: int
-    claim: int
-    backordered: int
+    flexible: int = 0
+    local: int = 0
+
+
+class Place(NamedTuple):
+    """The units that wait at a warehouse `ahead` of an order, and the order's `own` units there."""
+
+    ahead: Queued
+    own: int
 
 
 class Supply(Struct, frozen=True, kw_only=True):
-    """One SKU at one warehouse. `claimed` is the total of its queue, and `places` has the orders that were asked for.
-
-    An order claims its backordered units. A `ship-complete` order claims all that it ordered, because it backorders
-    only the shortfall and takes the rest from the unallocated units later.
-    """
+    """One SKU at one warehouse. `places` has the orders that were asked for, wherever they wait."""
 
     unallocated: int = 0
-    claimed: int = 0
+    queued: Queued = Queued()
     arrivals: Sequence[Arrival] = ()
     places: Mapping[str, Place] = field(default_factory=dict)
 
@@ -86,12 +88,6 @@ def awaited_skus(order: Order) -> set[str]:
     return {backorder.units.sku for backorder in order.backorders}
 
 
-def ordered_complete(placed: OrderPlaced) -> Mapping[str, int]:
-    """Return the units that an order claims by SKU regardless of its backorders. See `Supply`."""
-    units = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
-    return by_sku(units) if placed.policy is ShippingPolicy.COMPLETE else {}
-
-
 def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datetime) -> Promise:
     """Return the order's dates. Units that are on hand, and about to be allocated, have none."""
     order, placed = view.order, view.order.placed
@@ -99,20 +95,21 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
         return Promise()
     if any(sku in skus or not sku for _, sku in order.excluded):
         return Promise()  # a delivery to a warehouse that refused the order would put it on hold
-    home, is_complete = order.backorders[0].warehouse, placed.policy is ShippingPolicy.COMPLETE
-    only_at = home if rules.has_warehouse_rule or placed.service is Service.PICK_UP else None
-    current = _current(supplies, skus, rules, now, only_at)
+    home = order.backorders[0].warehouse
+    current = _current(supplies, skus, rules, now)
     backordered = by_sku([backorder.units for backorder in order.backorders])
-    wanted = by_sku(order.to_plan()) if is_complete else backordered
     demands = {}
     for sku in skus:
-        place = current[sku].get(home, Supply()).places.get(view.order_id)
-        if place is None or (backordered[sku] and not place.backordered):
+        places = {
+            name: item.places[view.order_id] for name, item in current[sku].items() if view.order_id in item.places
+        }
+        if home not in places or places[home].own < backordered[sku]:
             return Promise()  # the order and the stock were read at different times
-        if units := max(wanted.get(sku, 0), place.backordered):
-            demands[sku] = _Demand(current[sku], home, place, units)
+        if units := places[home].own:
+            demands[sku] = _Demand(current[sku], {name: place.ahead for name, place in places.items()}, units)
 
-    days = _days_by_line(order, placed, demands)
+    only_home = rules.has_warehouse_rule or placed.service is Service.PICK_UP
+    days = _days_by_line(order, placed, demands, only_home=only_home)
     deadline, last = (order.short_since + rules.backorder_wait).astimezone(rules.zone).date(), max(days.values())
     return Promise(
         lines={line: day for line, day in days.items() if _ON_HAND < day < deadline},
@@ -124,8 +121,11 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
 def next_available(needed: Mapping[str, int], supplies: Supplies, rules: PromiseRules, now: datetime) -> date | None:
     """Return when a delivery first leaves these units, by SKU, for a new order. Several units form a bundle."""
     current = _current(supplies, needed, rules, now)
-    demands = [_Demand(current[sku], "", Place(0, units, units), units) for sku, units in needed.items()]
-    day = _first_day(demands, one_warehouse=sum(needed.values()) > 1)
+    demands = [
+        _Demand(current[sku], {warehouse: supply.queued for warehouse, supply in current[sku].items()}, units)
+        for sku, units in needed.items()
+    ]
+    day = _first_day(demands, _warehouses(demands) if sum(needed.values()) > 1 else [None])
     return day if _ON_HAND < day < _NEVER else None
 
 
@@ -133,54 +133,51 @@ _ON_HAND, _NEVER = date.min, date.max
 
 
 class _Demand(NamedTuple):
-    """The `units` of one SKU that an order needs, and its place in the queue of the warehouse `home`."""
+    """The `units` of one SKU that an order needs, and the units that wait `ahead` of it, by warehouse.
+
+    A `source` is the one warehouse that must supply the units, or None if all may.
+    """
 
     supplies: Mapping[str, Supply]
-    home: str
-    place: Place
+    ahead: Mapping[str, Queued]
     units: int
 
-    def spare(self, day: date, source: str | None) -> int:
-        """Return the units left after serving this order and those before it, from one warehouse or from all."""
-        spare = -self.place.ahead - self.units
-        for warehouse, supply in self.supplies.items():
-            queued = 0 if warehouse == self.home else supply.claimed
-            if source in {None, warehouse}:
-                spare += supply.until(day) - queued
-            elif source != self.home:
-                spare -= max(0, queued - supply.unallocated)  # its queue competes for the stock of `source`
-        return spare
+    def is_met(self, day: date, source: str | None) -> bool:
+        """Return whether enough is left, even if the orders ahead take from the source whatever they can."""
+        usable = sum(max(0, supply.until(day) - self.ahead[name].local) for name, supply in self._at(source).items())
+        return usable - sum(queued.flexible for queued in self.ahead.values()) >= self.units
 
-    def covers_everyone(self, day: date, source: str | None) -> bool:
-        """Return whether the spare units also cover later orders, and other queues that could take them."""
-        own = self.supplies.get(self.home)
-        rivals = own.claimed - self.place.ahead - self.place.claim if own else 0
-        if source == self.home:
-            rivals += sum(max(0, supply.claimed - supply.unallocated) for supply in self._others())
-        return self.spare(day, source) >= rivals
+    def is_safe(self, day: date, source: str | None, home: str) -> bool:
+        """Return whether the order keeps the units that it reserves while it waits for others.
 
-    def stays_reserved(self, day: date) -> bool:
-        """Return whether no unit is free for the order before this day. Each free unit would reduce its backorder."""
-        return (
-            self.place.backordered >= self.units
-            and self.supplies[self.home].until(day - timedelta(days=1)) <= self.place.ahead
-            and all(supply.until(day) <= supply.claimed for supply in self._others())
-        )
+        Later orders take what they find unreserved. That harms the order only if it ships from another warehouse than
+        the one at which it reserved, or if an older order does.
+        """
+        if sum(supply.until(day) > 0 for supply in self.supplies.values()) == 1:
+            return True
+        flexible_at = {warehouse for warehouse, queued in self.ahead.items() if queued.flexible}
+        if source is None:
+            is_settled = not (flexible_at and any(queued.local for queued in self.ahead.values()))
+        else:
+            is_settled = source == home and flexible_at <= {home}
+        everyone = sum(supply.queued.flexible for supply in self.supplies.values())
+        spare = [supply.until(day) - supply.queued.local for supply in self._at(source).values()]
+        return is_settled or (min(spare) >= 0 and sum(spare) >= everyone)
 
-    def _others(self) -> list[Supply]:
-        return [supply for warehouse, supply in self.supplies.items() if warehouse != self.home]
+    def _at(self, source: str | None) -> dict[str, Supply]:
+        return {warehouse: supply for warehouse, supply in self.supplies.items() if source in {None, warehouse}}
 
 
-def _current(
-    supplies: Supplies, skus: Iterable[str], rules: PromiseRules, now: datetime, only_at: str | None = None
-) -> Supplies:
-    """Leave out overdue deliveries and stock that the order cannot get. The queues of other warehouses remain."""
+def _warehouses(demands: Iterable[_Demand]) -> set[str]:
+    return {warehouse for demand in demands for warehouse in demand.supplies}
+
+
+def _current(supplies: Supplies, skus: Iterable[str], rules: PromiseRules, now: datetime) -> Supplies:
+    """Leave out overdue deliveries, and warehouses whose stock is not tracked."""
     today = now.astimezone(rules.zone).date()
     return {
         sku: {
             warehouse: replace(supply, arrivals=[arrival for arrival in supply.arrivals if arrival.day >= today])
-            if only_at in {None, warehouse}
-            else Supply(claimed=max(0, supply.claimed - supply.unallocated))
             for warehouse, supply in supplies.get(sku, {}).items()
             if rules.warehouses is None or warehouse in rules.warehouses
         }
@@ -188,47 +185,37 @@ def _current(
     }
 
 
-def _days_by_line(order: Order, placed: OrderPlaced, demands: Mapping[str, _Demand]) -> dict[int, date]:
+def _days_by_line(
+    order: Order, placed: OrderPlaced, demands: Mapping[str, _Demand], *, only_home: bool
+) -> dict[int, date]:
     """Return a day for each backordered line or bundle. Lines that have the same SKU wait for their total."""
+    home, is_complete = order.backorders[0].warehouse, placed.policy is ShippingPolicy.COMPLETE
+
+    def day_of(together: Sequence[_Demand], *, has_bundle: bool) -> date:
+        sources = [home] if only_home else _warehouses(together) if has_bundle else [None]
+        return _first_day(together, sources, reserves_at=home if is_complete or has_bundle else None)
+
     bundle_of = {line.number: line.bundle for line in placed.lines}
     skus_by_line = defaultdict[int, set[str]](set)
     for units in (backorder.units for backorder in order.backorders if backorder.units.quantity):
         skus_by_line[bundle_of[units.line] or units.line].add(units.sku)
-    if placed.policy is ShippingPolicy.COMPLETE:
+    if is_complete:
         has_bundle = any(bundle_of[units.line] for units in order.to_plan())
-        day = _first_day(list(demands.values()), one_warehouse=has_bundle, all_at_once=True)
-        return dict.fromkeys(skus_by_line, day)
+        return dict.fromkeys(skus_by_line, day_of(list(demands.values()), has_bundle=has_bundle))
     return {
-        line: _first_day([demands[sku] for sku in skus], one_warehouse=line in bundle_of.values())
+        line: day_of([demands[sku] for sku in skus], has_bundle=line in bundle_of.values())
         for line, skus in skus_by_line.items()
     }
 
 
-def _first_day(demands: Sequence[_Demand], *, one_warehouse: bool, all_at_once: bool = False) -> date:
-    """Return the first day on which all demands are met. Only a bundle must come from `one_warehouse`."""
-    home, warehouses = demands[0].home, {warehouse for demand in demands for warehouse in demand.supplies}
-    sources = {home, *warehouses} if one_warehouse else {home, None}
-    days = {arrival.day for demand in demands for supply in demand.supplies.values() for arrival in supply.arrivals}
-    for day in (_ON_HAND, *sorted(days)):
-        for source in sources:
-            # A backorder reserves the units of a bundle only at the order's own warehouse.
-            is_unreserved = all_at_once or (one_warehouse and source != home)
-            if all(demand.spare(day, source) >= 0 for demand in demands) and (
-                not is_unreserved or _cannot_be_overtaken(demands, day, source)
-            ):
-                return day
-    return _NEVER
+def _first_day(demands: Sequence[_Demand], sources: Collection[str | None], reserves_at: str | None = None) -> date:
+    """Return the first day on which one source meets all demands.
 
-
-def _cannot_be_overtaken(demands: Sequence[_Demand], day: date, source: str | None) -> bool:
-    """Return whether an order that takes all its units at once gets them even if other orders are allocated first.
-
-    That requires enough units for those orders as well, or a backorder that reserves all units until the last delivery.
+    `reserves_at` is the home of an order that takes no units until it can take them all.
     """
-    scarce = [demand for demand in demands if not demand.covers_everyone(day, source)]
-    if not scarce or [d.units for d in demands if not d.covers_everyone(_ON_HAND, source)] == [1]:
-        return True
-    # Deliveries of the same day can arrive in any sequence, so the last one is known only if there is just one.
-    supplies = [item for demand in demands for item in demand.supplies.items()]
-    last = {(name, arrival.delivery) for name, supply in supplies for arrival in supply.arrivals if arrival.day == day}
-    return source == demands[0].home and len(last) == 1 and all(demand.stays_reserved(day) for demand in scarce)
+    days = {arrival.day for demand in demands for supply in demand.supplies.values() for arrival in supply.arrivals}
+    for day, source in product((_ON_HAND, *sorted(days)), sources):
+        is_met = all(demand.is_met(day, source) for demand in demands)
+        if is_met and (reserves_at is None or all(demand.is_safe(day, source, reserves_at) for demand in demands)):
+            return day
+    return _NEVER

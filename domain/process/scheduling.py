@@ -335,7 +335,7 @@ def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _backorder_pause_jobs(view: OrderView) -> Iterator[DesiredJob]:
-    if view.order.waits():
+    if view.order.reserves_stock:
         yield _job(view, Step.ALLOCATE, 0, view.order.plans + 1)
 
 
@@ -367,7 +367,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif payment.authorized is None:
         if payment.open is None:
             yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
-    elif order.planned_at is None or (order.unplanned() and not _is_backordered(view)):
+    elif order.planned_at is None or (order.unplanned() and not order.waits()):
         yield from _allocation_jobs(view)
     else:
         yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
@@ -381,11 +381,6 @@ def _step_delays_reauthorization(view: OrderView) -> bool:
 def _was_never_assessed(view: OrderView) -> bool:
     """Return whether a restored database lost the assessment, which plans the custom steps, of an allocated order."""
     return view.order.risk is None and bool(view.order.assignments) and not view.order.changes
-
-
-def _is_backordered(view: OrderView) -> bool:
-    """Return whether the order has backorders, other than those that were paused for a custom step."""
-    return view.order.waits() if view.process.custom_steps.planned else bool(view.order.backorders)
 
 
 def ended_unseen(view: OrderView, policy: Policy) -> bool:

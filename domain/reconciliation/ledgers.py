@@ -246,7 +246,9 @@ class StockReconciler:
             (stream, parcel): units for stream, s in self.states.items() for parcel, units in s.allocations.items()
         }
         backordered = {
-            (stream, order): units for stream, s in self.states.items() for order, units in s.backorders.items()
+            (stream, order): units - stock.claim_of(order).reserved
+            for stream, stock in self.states.items()
+            for order, units in stock.backorders.items()
         }
         queued = {key: units for waiting in self.queued.values() for key, units in waiting.items()}
         yield from _compare("allocation", self._required_allocations(), allocated)

@@ -131,9 +131,10 @@ def test_a_write_off_takes_a_loose_unit_before_it_breaks_a_bundle(shop):
 def test_the_components_that_a_write_off_releases_go_to_waiting_orders(shop):
     shop.fill(pot=1, cup=2)
     shop.order()
-    shop.order(CUP | {"sku": "pot"}, order_id="waiting")
+    shop.order(CUP | {"sku": "pot"}, order_id="waiting", service="pick-up", pickup_at="north")
+    shop.fill("south", pot=1, cup=2)
     shop.do(c.AdjustStock("north", "cup", -1, reason="broken"))
-    assert (shop.parcels(), shop.parcels("waiting")) == ([], [("north", {1: 1})])
+    assert (shop.parcels(), shop.parcels("waiting")) == ([("south", {2: 1, 3: 2})], [("north", {1: 1})])
 
 
 def test_a_ship_complete_parcel_gets_its_whole_bundle_back(shop):

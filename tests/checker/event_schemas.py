@@ -546,6 +546,13 @@ SHAPES_6: dict[str, dict[str, Any]] = {
         "bundles?": [{"line": {**LINE_2, "replaces?": "count"}, "components": [_COMPONENT], "first": "count"}],
     }
 }
+SHAPES_2["StockBackordered"] = {
+    **SHAPES["StockBackordered"],
+    "since": "timestamp?",
+    "reserved": "amount",
+    "only_at": ["key"],
+    "bundled": "flag",
+}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}
 META = {

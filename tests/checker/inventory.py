@@ -119,7 +119,7 @@ def allocations_match_orders(evidence: Evidence) -> Findings:
         if stream.startswith("stock-"):
             stock = fold_stock(events)
             allocated.update({(stream, key): quantity for key, quantity in stock.allocations.items() if quantity})
-            queued.update({(stream, key): quantity for key, quantity in stock.queue.items()})
+            queued.update({(stream, key): quantity - stock.reserved[key] for key, quantity in stock.queue.items()})
     yield from _differences(allocated, needed, "allocates")
     yield from _differences(queued, waiting, "queues")
     for model in models.values():

@@ -600,6 +600,7 @@ class StockModel:
     deliveries: dict[str, dict[str, Any]] = field(default_factory=dict)
     allocations: Counter[str] = field(default_factory=Counter)
     queue: dict[str, int] = field(default_factory=dict)
+    reserved: dict[str, int] = field(default_factory=dict)
     last: Event | None = None
 
     @property
@@ -630,6 +631,7 @@ class StockModel:
                 self.shipped += data["quantity"] if event.type == "StockShipped" else 0
             case "StockBackordered":
                 self.queue[data["order_id"]] = data["quantity"]
+                self.reserved[data["order_id"]] = data.get("reserved", 0)
             case "BackorderWithdrawn":
                 self.queue.pop(data["order_id"], None)
             case _:

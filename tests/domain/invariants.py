@@ -149,7 +149,7 @@ def check_stock(log: Log, views: Mapping[str, OrderView]) -> None:
         stock = stocks.fold(log[stream])  # type: ignore[arg-type]
         check_ledger(log[stream], stock)
         allocations.update({(stream, key): quantity for key, quantity in stock.allocations.items()})
-        queued.update({(stream, key): quantity for key, quantity in stock.backorders.items()})
+        queued.update({(stream, key): n - stock.claim_of(key).reserved for key, n in stock.backorders.items()})
         for event in log[stream]:
             if isinstance(event, stocks.StockShipped):
                 shipped[stream, event.fulfillment_id] += event.quantity

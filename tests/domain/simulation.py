@@ -354,7 +354,7 @@ class Pipeline:
         except CommandRefused:
             return
         self.log[stream].extend(events)
-        for order_id in self.stock(stream).fillable():
+        for order_id in self.stock(stream).backorders:
             for key in self.due(order_id):
                 self.deferred.pop(key, None)
 

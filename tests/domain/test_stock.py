@@ -51,16 +51,6 @@ def test_invalid_allocation_quantity_is_rejected(quantity: int, reason: str) -> 
     STOCK.given(RECEIVED_TEN).when(replace(ALLOCATE_FOUR, quantity=quantity)).then_refused(reason)
 
 
-def test_new_order_cannot_take_backordered_stock() -> None:
-    STOCK.given(RECEIVED_TEN, backordered("z", 7)).when(ALLOCATE_FOUR).then_refused("not enough")
-
-
-def test_backorders_are_served_first_in_first_out() -> None:
-    stock = STOCK.given(backordered("a", 3), backordered("b", 9), backordered("c", 1), RECEIVED_TEN).state()
-    assert [stock.available_to(order_id) for order_id in ("a", "b", "c", "d")] == [10, 7, 0, 0]
-    assert stock.fillable() == {"a": 3, "b": 7}
-
-
 def test_a_changed_backorder_keeps_its_place() -> None:
     stock = STOCK.given(backordered("a", 3), backordered("b", 1)).when(backorder("a", 2)).state()
     assert list(stock.backorders) == ["a", "b"]
@@ -73,12 +63,6 @@ def test_an_order_leaves_the_queue_once() -> None:
 
 def test_withdrawing_a_missing_backorder_is_ignored() -> None:
     STOCK.when(stocks.Leave(order_id="a")).then_nothing()
-
-
-def test_zero_quantity_backorder_keeps_its_position_without_blocking() -> None:
-    paused = STOCK.given(backordered("a", 3), backordered("b", 9), RECEIVED_TEN).when(backorder("a", 0))
-    assert paused.state().fillable() == {"b": 9}
-    assert paused.when(backorder("a", 2)).state().fillable() == {"a": 2, "b": 8}
 
 
 def test_release_frees_exactly_the_allocation() -> None:
@@ -143,21 +127,12 @@ def test_the_ledger_balances_at_every_prefix(commands: list[stocks.StockCommand]
             events = stocks.decide(command, stock)
         except CommandRefused:
             continue
-        if isinstance(command, stocks.Allocate) and events:
-            ahead = _ahead_of(command.order_id, stock)
-            assert stock.on_hand - stock.allocated - ahead >= command.quantity, "an earlier backorder was skipped"
         log += events
         stock = stocks.fold(events, stock)
         check_ledger(log, stock)
         assert stock == stocks.fold(log), "incremental and full replay differ"
         if not isinstance(command, stocks.Receive | stocks.Adjust):
             assert not stocks.decide(command, stock), "a repeated command must produce no events"
-
-
-def _ahead_of(order_id: str, stock: stocks.Stock) -> int:
-    queue = list(stock.backorders)
-    ahead = queue[: queue.index(order_id)] if order_id in queue else queue
-    return sum(stock.backorders[other] for other in ahead)
 
 
 @given(st.lists(COMMANDS, max_size=20), COMMANDS)
@@ -176,38 +151,11 @@ def test_fold_does_not_mutate_its_input(history: list[stocks.StockCommand], comm
     assert before == (dict(stock.allocations), dict(stock.backorders), stock.on_hand)
 
 
-@given(st.lists(COMMANDS, max_size=20), COMMANDS)
-def test_gainers_are_exactly_the_orders_with_more_fillable_units(
-    history: list[stocks.StockCommand], command: stocks.StockCommand
-) -> None:
-    before = stocks.Stock()
-    for earlier in history:
-        before = _try_command(earlier, before)
-    after = _try_command(command, before)
-    fillable_before = {order_id: _fillable(order_id, before) for order_id in before.backorders}
-    increased = [
-        order_id for order_id in after.backorders if _fillable(order_id, after) > fillable_before.get(order_id, 0)
-    ]
-    requester = command.order_id if isinstance(command, stocks.Backorder) else None  # ignore its own increase
-    assert after.gainers(before) == [order_id for order_id in increased if order_id != requester]
-
-
-def test_filling_a_backorder_wakes_no_other_orders() -> None:
-    before = STOCK.given(RECEIVED_TEN, backordered("a", 4), backordered("b", 4), backordered("c", 4)).state()
-    after = stocks.fold([ALLOCATED_FOUR, stocks.BackorderWithdrawn(order_id="a")], before)
-    assert after.fillable() == {"b": 4, "c": 2}
-    assert after.gainers(before) == []
-
-
 def _try_command(command: stocks.StockCommand, stock: stocks.Stock) -> stocks.Stock:
     try:
         return stocks.fold(stocks.decide(command, stock), stock)
     except CommandRefused:
         return stock
-
-
-def _fillable(order_id: str, stock: stocks.Stock) -> int:
-    return min(stock.available_to(order_id), stock.backorders[order_id])
 
 
 @given(st.lists(COMMANDS, max_size=20), st.lists(COMMANDS, max_size=6))
@@ -222,9 +170,6 @@ def test_undo_restores_the_ledger_exactly(
         with suppress(CommandRefused):
             for event in stocks.decide(command, ledger.stock()):
                 ledger.propose(event)
-    after = stocks.fold((), ledger.stock())
-    assert ledger.gainers(7) == after.gainers(before)
-    assert _snapshot(ledger.stock()) == _snapshot(after), "gainers() must not change the ledger"
     while ledger.version > 7:
         ledger.take_back()
     assert _snapshot(ledger.stock()) == _snapshot(before)

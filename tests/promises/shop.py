@@ -1,5 +1,6 @@
 """A pipeline in memory with incoming deliveries. Days are numbered from the day on which the test starts."""
 
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
 
@@ -11,6 +12,7 @@ from orderwright.application.intake.accept import Intake
 from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.process.warehouse_selection import Warehouse
 from tests.bundles.shop import BundleShop
+from tests.support.shop import step_once
 
 
 class PromiseShop(BundleShop):
@@ -18,6 +20,7 @@ class PromiseShop(BundleShop):
 
     def __init__(self, warehouses=("north", "south"), letters=()):
         super().__init__()
+        self.slow, self.random = set(), None
         self.policy = structs.replace(self.policy, letters=letters)
         self.handler = replace(self.handler, policy=self.policy, warehouses=warehouses)
         self.intake = Intake(self.store, self.send_wakeups, self.policy, key_store=self.world.key_store)
@@ -36,6 +39,29 @@ class PromiseShop(BundleShop):
         address = {"name": "Customer", "street": "Street 1", "city": "City", "postal_code": "10115", "country": country}
         self.order(*lines, order_id=order_id, ship_to=address, **(options or {}))
         assert self.view(order_id).order.plans
+
+    def work(self):
+        """Run the due jobs, except those of the `slow` orders. With `random`, run one order at a time in any sequence."""
+        for _ in range(500):
+            self.store.clock.advance(timedelta(seconds=1))
+            now, jobs = self.store.now(), [job for job in self.store.runs() if job.state != "dead"]
+            due = sorted({job.key.order_id for job in jobs if job.state == "running" or job.due_at <= now} - self.slow)
+            if not due:
+                return
+            self.wake(self.workers[0], *([self.random.choice(due)] if self.random else due))
+            step_once(self.workers[0])
+        raise AssertionError(f"loop: {jobs}")
+
+    @contextmanager
+    def delaying(self, *order_ids):
+        """Keep the jobs of these orders waiting while the block runs."""
+        self.slow = set(order_ids)
+        yield
+        self.slow = set()
+        self.work()
+
+    def served(self, *order_ids):
+        return [order_id for order_id in order_ids if not self.view(order_id).order.to_plan()]
 
     def expect(self, delivery, day, warehouse="north", **quantities):
         for sku, quantity in quantities.items():

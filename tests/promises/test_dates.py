@@ -51,24 +51,31 @@ def test_orders_get_deliveries_in_queue_order_and_a_held_order_gives_way(shop):
     assert shop.days("a", "b", "c") == [9, None, None]
 
 
-def test_another_warehouse_serves_its_own_queue_first_and_never_a_pickup(shop):
+def test_another_warehouse_serves_the_oldest_order_first_and_never_a_pickup(shop):
     shop.buy("north", cup=1)
     shop.buy("pickup", cup=1, options={"service": "pick-up", "pickup_at": "north"})
     shop.buy("south", cup=1, country="DE")
     shop.expect("first", 1, "south", cup=1)
     shop.expect("second", 2, "south", cup=9)
-    assert shop.days("north", "pickup", "south") == [2, None, 1]
-    assert shop.days("north", "south", has_warehouse_rule=True) == [None, 1]
+    assert shop.days("north", "pickup", "south") == [1, None, 2]
+    assert shop.days("north", "south", has_warehouse_rule=True) == [None, 2]
 
 
-def test_a_ship_complete_order_claims_the_units_that_it_did_not_backorder(shop):
+def test_a_ship_complete_order_has_a_date_although_later_orders_wait_for_the_same_delivery(shop):
     shop.fill(cup=2)
     shop.buy("complete", cup=5, options=COMPLETE)
     shop.buy("later", cup=2)
     shop.expect("first", 1, cup=3)
     shop.expect("second", 2, cup=2)
-    assert shop.stock().backorders == {"complete": 3, "later": 2}
-    assert shop.days("later") == [2]
+    assert shop.days("complete", "later") == [1, 2]
+
+
+def test_the_dates_follow_a_ship_complete_order_that_was_reduced(shop):
+    shop.expect("PO-1", 4, cup=10)
+    shop.buy("complete", cup=10, options=COMPLETE)
+    shop.do(c.CancelOrder("complete", lines={1: 8}))
+    shop.buy("later", cup=3)
+    assert shop.days("complete", "later") == [4, 4]
 
 
 def test_a_bundle_needs_its_components_at_one_warehouse_and_counts_as_one_unit(shop):

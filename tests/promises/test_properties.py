@@ -56,13 +56,12 @@ def promised_and_actual(seed, *, simple):
         orders, deliveries = populate(shop, random, simple=simple)
         promises = dict(zip(orders, shop.promises(*orders), strict=True))
         promised = {(order, line): day for order in orders for line, day in promises[order].lines.items()}
+        shop.random = random
         waiting, actual = waiting_lines(shop, orders), {}
         for day in DAYS:
             shop.store.clock.advance(timedelta(days=1))
             for delivery in (delivery for on, delivery in deliveries if on == day):
                 shop.do(delivery)
-            shop.store.clock.advance(shop.policy.backorder_recheck)
-            shop.work()
             filled = waiting - waiting_lines(shop, orders) - actual.keys()
             actual |= dict.fromkeys(filled, shop.day(day))
         return promised, actual
@@ -75,9 +74,8 @@ def test_ordinary_orders_at_one_warehouse_are_allocated_exactly_on_their_dates()
 
 
 def test_no_line_is_allocated_after_its_date():
-    """The seeds are fixed, because in about 1 of 200 scenarios the worker runs a later order's job first."""
     exact = 0
-    for seed in range(25):
+    for seed in (227, *range(run_seed(), run_seed() + 25)):
         promised, actual = promised_and_actual(seed, simple=False)
         assert [line for line, day in promised.items() if line not in actual or actual[line] > day] == [], seed
         exact += len(promised.items() & actual.items())

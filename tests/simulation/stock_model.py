@@ -66,7 +66,7 @@ def _shipped(stock: Stock, event: Any) -> None:
 
 
 def _queued(stock: Stock, event: Any) -> None:
-    stock.queue[event.order_id] = event.quantity
+    stock.queue[event.order_id] = event.quantity - event.reserved
 
 
 def _withdrawn(stock: Stock, event: Any) -> None:

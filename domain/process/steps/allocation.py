@@ -4,14 +4,15 @@ Digital products need no stock, so the step marks them as delivered immediately.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import datetime
 
 from msgspec.structs import replace
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
-from orderwright.domain.order import CancelReason, Order, editing
+from orderwright.domain.order import CancelReason, Order, ShippingPolicy
 from orderwright.domain.process import warehouse_selection
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.jobs import JobKey
@@ -29,11 +30,10 @@ from orderwright.domain.process.steps.context import (
     release,
     request_check,
     require_placed,
-    take_sku,
 )
 from orderwright.domain.process.steps.parcels import defer_until_payable
 from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
-from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream
+from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream, warehouse_and_sku
 from orderwright.domain.values import NO_ADDRESS, Units, add_units, common_units, subtract_units
 
 
@@ -71,8 +71,9 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     plan = _route(view, demand, warehouses, context)
     if plan is None:
         return _hold_for_lack_of_warehouse(view, context)
+    claims = _claims(view, plan.backorders, warehouses, context) if plan.backorders else {}
     if not plan.parcels and not plan.missing and order.plans and plan.backorders == order.backorders:
-        return _wait_for_stock(view, context)
+        return _wait_for_stock(view, _update_queues(view, claims, context), context)
     restored, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
     parts = (*new_parcels, ("", digital)) if digital else new_parcels
     number = max(view.fulfillments, default=0)
@@ -88,38 +89,9 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     changes = restored + on_order(after(view, restored), command)
     for assignment in assignments:
         changes += create_parcel(view, assignment, _setup(assignment.warehouse, pickup, context), context)
-    changes += update_backorders(view, plan.backorders, context)
+    changes += _update_queues(view, claims, context)
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
     return StepResult(changes=changes, again_after=context.policy.backorder_recheck if restored else None)
-
-
-def forecast_shortage(view: OrderView, edit: orders.EditRequested, context: Context) -> tuple[Units, ...]:
-    """Return the units of an edit that could not be allocated now, counting those that it releases.
-
-    The shop's warehouse rule is not called, so it can still leave out a warehouse that has the units.
-    """
-    order, applied = view.order, editing.apply(view.order, edit, view.handed_over(), context.now)
-    kept = dict.fromkeys(applied.stood_down, ()) | {item.fulfillment_id: item.units for item in applied.reduced}
-    released = Counter[tuple[str, str]]()
-    for item in order.assignments:
-        for units in subtract_units(item.units, kept.get(item.fulfillment_id, item.units)):
-            released[item.warehouse, units.sku] += units.quantity
-    demand = split_physical_and_digital(orders.evolve(order, applied))[0]
-    available = Counter[str]()
-    for warehouse in _candidates(view, (), context):
-        setup = context.policy.setup_of(warehouse.id)
-        for sku in {line.sku for line in edit.lines}:
-            if not {(warehouse.id, sku), (warehouse.id, "")}.isdisjoint(order.excluded):
-                continue
-            if setup.untracked:
-                available[sku] += by_sku(demand).get(sku, 0) if sku in setup.skus else 0
-            else:
-                stock = context.stock[stock_stream(warehouse.id, sku)]
-                stock = replace(stock, on_hand=stock.on_hand + released[warehouse.id, sku])
-                available[sku] += stock.available_to(view.order_id)
-    allocated = [item for sku, quantity in available.items() for item in take_sku(demand[::-1], sku, quantity)]
-    added = [item for item in demand if item.line in {line.number for line in edit.lines}]
-    return subtract_units(added, allocated) if context.warehouses else ()
 
 
 def _complete_waiting_parcels(
@@ -200,25 +172,52 @@ def _candidates(view: OrderView, demand: Sequence[Units], context: Context) -> l
     return policy.warehouse_rule(view.order, warehouses) if demand and policy.warehouse_rule else warehouses
 
 
+def available_units(
+    view: OrderView, demand: Sequence[Units], warehouses: Sequence[Warehouse], context: Context
+) -> dict[tuple[str, str], int]:
+    """Return the units that older orders leave for this one, by (warehouse, sku). Only `demand` is sure to be counted."""
+    available, tracked = {}, _tracked(context.warehouses, context)
+    for sku, quantity in by_sku(demand).items():
+        left = context.stock.queue(sku, tracked).available_to(view.order_id, quantity, _place(view, sku, context))
+        for warehouse in warehouses:
+            if warehouse.id in tracked:
+                available[warehouse.id, sku] = left[warehouse.id]
+            else:
+                available[warehouse.id, sku] = quantity if sku in context.policy.setup_of(warehouse.id).skus else 0
+    return available
+
+
+def _tracked(warehouses: Sequence[Warehouse], context: Context) -> list[str]:
+    return [warehouse.id for warehouse in warehouses if not context.policy.setup_of(warehouse.id).untracked]
+
+
+def _place(view: OrderView, sku: str, context: Context) -> datetime | None:
+    """Return the order's place in the SKU's queue, or None if it must join at the end.
+
+    The place is the time of the first allocation, also after the order has lost units, unless edits added the SKU.
+    """
+    order = view.order
+    if order.first_planned_at is None:
+        return None
+    for stream in (stock_stream(item.warehouse, sku) for item in order.backorders if item.units.sku == sku):
+        if stream in context.stock and (since := context.stock[stream].claim_of(view.order_id).since):
+            return since
+    is_original = any(line.sku == sku and not line.edit for line in require_placed(view).lines)
+    return order.first_planned_at if is_original else None
+
+
 def _route(
     view: OrderView, demand: Sequence[Units], warehouses: Sequence[Warehouse], context: Context
 ) -> warehouse_selection.Plan | None:
     """Plan the units. Return None if only an excluded warehouse has some, or if none could ever receive them."""
-    available, required, excluded = {}, by_sku(demand), view.order.excluded
-    setups = {warehouse.id: context.policy.setup_of(warehouse.id) for warehouse in warehouses}
-    for warehouse, setup in setups.items():
-        for sku, quantity in required.items():
-            if setup.untracked:
-                available[warehouse, sku] = quantity if sku in setup.skus else 0
-            else:
-                available[warehouse, sku] = context.stock[stock_stream(warehouse, sku)].available_to(view.order_id)
+    available, excluded = available_units(view, demand, warehouses, context), view.order.excluded
     placed = require_placed(view)
     if excluded:
         with_excluded = shippable_units(demand, available, warehouses, placed.bundles)
         available = {key: units for key, units in available.items() if {key, (key[0], "")}.isdisjoint(excluded)}
         if shippable_units(demand, available, warehouses, placed.bundles) < with_excluded:
             return None
-    tracked = next((warehouse for warehouse, setup in setups.items() if not setup.untracked), "")
+    tracked = next(iter(_tracked(warehouses, context)), "")
     plan = warehouse_selection.plan(demand, available, warehouses, placed.policy, tracked, placed.bundles)
     return None if plan.backorders and not tracked else plan
 
@@ -241,7 +240,7 @@ def _hold_for_unknown_store(view: OrderView, store: str, context: Context) -> St
 def _hold_for_lack_of_warehouse(view: OrderView, context: Context) -> StepResult:
     hold = orders.PlaceHold(reason=orders.HoldReason.NO_WAREHOUSE, note="", by="warehouse", at=context.now)
     changes = on_order(view, hold)
-    paused = _pause_backorders(after(view, changes), context).changes if view.order.waits() else ()
+    paused = _pause_backorders(after(view, changes), context).changes if view.order.reserves_stock else ()
     return StepResult(changes=changes + paused)
 
 
@@ -263,10 +262,10 @@ def split_physical_and_digital(order: Order) -> tuple[tuple[Units, ...], tuple[U
     )
 
 
-def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
+def _wait_for_stock(view: OrderView, changes: Changes, context: Context) -> StepResult:
     since = view.order.short_since
     if since is None or context.now < since + context.policy.backorder_wait:
-        return StepResult(again_after=context.policy.backorder_recheck)
+        return StepResult(changes=changes, again_after=context.policy.backorder_recheck)
     command = orders.RequestCancellation(
         reason=CancelReason.INVENTORY,
         note="out of stock for too long",
@@ -274,23 +273,18 @@ def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
         at=context.now,
         handed_over=view.handed_over(),
     )
-    return StepResult(changes=on_order(view, command))
+    return StepResult(changes=changes + on_order(view, command))
 
 
 def create_parcel(
-    view: OrderView,
-    assignment: orders.Assignment,
-    setup: WarehouseSetup,
-    context: Context,
-    *,
-    ahead_of_queue: bool = False,
+    view: OrderView, assignment: orders.Assignment, setup: WarehouseSetup, context: Context, **_: bool
 ) -> Changes:
-    """Create a fulfillment and allocate its stock. For `ahead_of_queue`, see `stocks.Allocate`."""
+    """Create a fulfillment and allocate its stock, regardless of the backorder queue."""
     number = fulfillment_number(assignment.fulfillment_id)
     changes = on_fulfillment(view, number, setup.create(view.order_id, assignment, context.now))
     if not assignment.warehouse or setup.untracked:
         return changes
-    return changes + _allocate_stock(view, assignment, context, ahead_of_queue=ahead_of_queue)
+    return changes + _allocate_stock(view, assignment, context)
 
 
 def _allocate_stock(view: OrderView, assignment: orders.Assignment, context: Context, **options: bool) -> Changes:
@@ -332,17 +326,76 @@ def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
         # recorded as packed, `needs_repacking` lists it.
         if parcel.may_be_packed() and (kept[parcel_id] or not isinstance(event, orders.LinesCancelled)):
             changes += request_check(view, number, "removal", removed, context)
-    return changes + update_backorders(view, event.backorders, context)
+    needed = by_sku(orders.evolve(view.order, event).to_plan()) if event.backorders else {}
+    return changes + update_backorders(view, event.backorders, context, needed=needed)
 
 
-def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
-    """Update the stock's backorder queues to match the order's new `backorders`."""
+def update_backorders(
+    view: OrderView,
+    backorders: Sequence[orders.Backorder],
+    context: Context,
+    *,
+    needed: Mapping[str, int] | None = None,
+) -> Changes:
+    """Update the queues to match the order's new `backorders`. It keeps the reserved units that are still `needed`."""
+    claims = {}
+    for stream, missing in _by_stream(backorders).items():
+        sku, stock = warehouse_and_sku(stream)[1], context.stock[stream]
+        quantity = max(missing, min(stock.backorders.get(view.order_id, 0), (needed or {}).get(sku, 0)))
+        claim = replace(stock.claim_of(view.order_id), since=_join_at(view, sku, context), reserved=quantity - missing)
+        claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
+    return _update_queues(view, claims, context)
+
+
+def resume_backorders(view: OrderView, context: Context) -> Changes:
+    """Reserve the units of an order that is no longer held, so that no later order takes them before its job runs."""
+    if view.order.holds or not view.order.backorders:
+        return ()
+    needed, claims = by_sku(view.order.to_plan()), {}
+    for stream, missing in _by_stream(view.order.backorders).items():
+        quantity = needed.get(warehouse_and_sku(stream)[1], 0)
+        claim = replace(context.stock[stream].claim_of(view.order_id), reserved=quantity - missing)
+        claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
+    return _update_queues(view, claims, context)
+
+
+def _claims(
+    view: OrderView, backorders: Sequence[orders.Backorder], warehouses: Sequence[Warehouse], context: Context
+) -> dict[str, stocks.Backorder]:
+    """Return what a new plan reserves, by stream. A `ship-complete` order also reserves its units that are in stock."""
+    placed, usable = require_placed(view), sorted(_tracked(warehouses, context))
+    only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()
+    components = {line.number for line in placed.lines if line.bundle}
+    bundled = {item.units.sku for item in backorders if item.units.line in components}
+    dropshipped = {sku for item in warehouses if item.id not in usable for sku in context.policy.setup_of(item.id).skus}
+    needed = by_sku(split_physical_and_digital(view.order)[0]) if placed.policy is ShippingPolicy.COMPLETE else {}
+    claims = {}
+    for stream, missing in _by_stream(backorders).items():
+        sku = warehouse_and_sku(stream)[1]
+        needs_no_stock = sku in dropshipped and sku not in bundled
+        quantity = missing if needs_no_stock else needed.get(sku, missing)
+        claim = stocks.Claim(
+            since=_join_at(view, sku, context), reserved=quantity - missing, only_at=only_at, bundled=sku in bundled
+        )
+        claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
+    return claims
+
+
+def _join_at(view: OrderView, sku: str, context: Context) -> datetime:
+    queue = context.stock.queue(sku, _tracked(context.warehouses, context))
+    return _place(view, sku, context) or queue.next_place(context.now)
+
+
+def _by_stream(backorders: Sequence[orders.Backorder]) -> Counter[str]:
     quantities = Counter[str]()
     for backorder in backorders:
         quantities[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
-    withdrawn = {stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - quantities.keys()
-    commands: list[tuple[str, stocks.StockCommand]] = []
-    for stream in sorted(withdrawn | quantities.keys()):
-        command = stocks.Backorder(order_id=view.order_id, quantity=quantities[stream])
-        commands.append((stream, stocks.Leave(order_id=view.order_id) if stream in withdrawn else command))
-    return on_stocks(context, commands)
+    return quantities
+
+
+def _update_queues(view: OrderView, claims: Mapping[str, stocks.Backorder], context: Context) -> Changes:
+    """Apply the claims, and leave the queues in which the order has none any more."""
+    streams = sorted(backordered_stock(view) | claims.keys())
+    return on_stocks(
+        context, [(stream, claims.get(stream) or stocks.Leave(order_id=view.order_id)) for stream in streams]
+    )

@@ -1,8 +1,9 @@
 """Argument and result types of the order processing steps, and helpers that the steps share."""
 
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime, timedelta
+from functools import cached_property
 from typing import Any
 
 from msgspec import Struct, field
@@ -12,6 +13,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
+from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderStreamEvent, OrderView, extend
@@ -25,6 +27,7 @@ from orderwright.domain.streams import (
     payment_stream,
     returns_stream,
     stock_stream,
+    warehouse_and_sku,
 )
 from orderwright.domain.values import Units
 
@@ -75,33 +78,37 @@ class StockBook:
         while len(self._applied) > mark:
             self._ledgers[self._applied.pop()].take_back()
 
+    def queue(self, sku: str, warehouses: Iterable[str]) -> BackorderQueue:
+        """Return the backorder queue of a SKU at those of the warehouses whose stock is loaded."""
+        streams = {warehouse: stock_stream(warehouse, sku) for warehouse in warehouses}
+        return BackorderQueue({name: self._ledgers[stream] for name, stream in streams.items() if stream in self})
+
+    def has_freed_units(self) -> bool:
+        """Return whether the applied events have left more units for other orders at some warehouse."""
+        return any(self._ledgers[stream].effect(count).freed > 0 for stream, count in Counter(self._applied).items())
+
     def newly_fillable_orders(self, mark: int) -> list[str]:
-        """Return the backordered orders that can get more units than at the savepoint, oldest first per stream."""
-        if len(self._applied) == mark:
-            return []
-        changed = Counter(self._applied[mark:])
-        ledgers = [(self._ledgers[stream], count) for stream, count in sorted(changed.items())]
-        return list(
-            dict.fromkeys(order_id for ledger, count in ledgers for order_id in ledger.gainers(ledger.version - count))
-        )
+        """Return the backordered orders that can get more units than at the savepoint, oldest first.
+
+        The book must have the changed SKUs at every warehouse; see `at_all_warehouses`.
+        """
+        changes = defaultdict[str, Counter[str]](Counter)
+        for stream in self._applied[mark:]:
+            warehouse, sku = warehouse_and_sku(stream)
+            changes[sku][warehouse] += 1
+        gainers = [entry for sku in changes for entry in self.queue(sku, self._warehouses).gainers(changes[sku])]
+        return list(dict.fromkeys(entry.order_id for entry in sorted(gainers, key=lambda entry: entry.since)))
+
+    @cached_property
+    def _warehouses(self) -> set[str]:
+        return {warehouse_and_sku(stream)[0] for stream in self._ledgers}
 
 
-def backordered_elsewhere(book: StockBook, stream: str, others: Sequence[str], covered: int = 0) -> list[str]:
-    """Return orders that backordered this SKU at other warehouses, as many as the stock in `stream` can serve.
-
-    Orders that the first `covered` units serve in full are omitted.
-    """
-    remaining = book[stream].available()
-    waiting: list[str] = []
-    for other in others:
-        for order_id, quantity in book[other].backorders.items():
-            if remaining <= 0:
-                return waiting
-            if quantity > max(covered, 0):
-                waiting.append(order_id)
-            remaining -= quantity
-            covered -= quantity
-    return waiting
+def at_all_warehouses(streams: Iterable[str], warehouses: Collection[str]) -> set[str]:
+    """Return these stock streams, and those of the same SKUs at all the warehouses."""
+    given = set(streams)
+    skus = {warehouse_and_sku(stream)[1] for stream in given}
+    return given | {stock_stream(warehouse, sku) for sku in skus for warehouse in warehouses}
 
 
 class Context(Struct, frozen=True, kw_only=True):

@@ -196,18 +196,13 @@ def _available(
     view: OrderView, edit: orders.EditRequested, warehouses: Sequence[Warehouse], released: Quantities, context: Context
 ) -> Quantities:
     """Return what the order can get of the SKUs that the edit adds, once `released` are back in stock."""
-    available, demand = Quantities(), by_sku(view.order.to_plan())
-    for warehouse in warehouses:
-        setup = context.policy.setup_of(warehouse.id)
-        for sku in {line.sku for line in edit.lines}:
-            if not {(warehouse.id, sku), (warehouse.id, "")}.isdisjoint(view.order.excluded):
-                continue
-            if setup.untracked:
-                available[warehouse.id, sku] = demand.get(sku, 0) if sku in setup.skus else 0
-            else:
-                stock = context.stock[stock_stream(warehouse.id, sku)]
-                stock = replace(stock, on_hand=stock.on_hand + released[warehouse.id, sku])
-                available[warehouse.id, sku] = stock.available_to(view.order_id)
+    added = {line.sku for line in edit.lines}
+    demand = [units for units in view.order.to_plan() if units.sku in added]
+    available = Quantities()
+    for (warehouse, sku), units in allocation.available_units(view, demand, warehouses, context).items():
+        if {(warehouse, sku), (warehouse, "")}.isdisjoint(view.order.excluded):
+            is_tracked = not context.policy.setup_of(warehouse).untracked
+            available[warehouse, sku] = max(0, units + released[warehouse, sku]) if is_tracked else units
     return available
 
 

@@ -1,17 +1,19 @@
 """Maintains the backorder queues of the `stock_levels` read model, from which promise dates are computed.
 
-An order's place is the stream version at which it joined the queue. A second table holds the total of each block of
-places, so that a query can add up the orders ahead without reading them all.
+Orders are served in the sequence of `since`. `place` is the stream version at which an order joined the queue. A second
+table holds the totals and the range of `since` of each block of places, so that a query can add up the orders ahead
+without reading them all.
 """
 
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from datetime import datetime
 from typing import NamedTuple
 
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.stock_levels import BackorderKey, backorder_key_of
 from orderwright.application.projections.table import Table
 from orderwright.application.projections.write_batch import SqlRowStore
+from orderwright.domain.backorder_queue import BEFORE_ALL
 from orderwright.domain.stock import StockBackordered
 from orderwright.infrastructure.postgres.queries import load
 
@@ -21,12 +23,14 @@ _BLOCK_SIZE = 128  # as in migration 0065
 QUEUE = Table(
     "stock_queue_v1",
     dict.fromkeys(["warehouse", "sku", "order_id"], "text")
-    | dict.fromkeys(["block", "place", "backordered", "ordered_complete"], "bigint"),
+    | dict.fromkeys(["block", "place", "backordered", "ordered_complete"], "bigint")
+    | {"since": "timestamptz", "local": "bigint"},
     key=["warehouse", "sku", "order_id"],
 )
 BLOCKS = Table(
     "stock_queue_blocks_v1",
-    {"warehouse": "text", "sku": "text", "block": "bigint", "claimed": "bigint"},
+    {"warehouse": "text", "sku": "text", "block": "bigint", "claimed": "bigint", "local": "bigint"}
+    | dict.fromkeys(["first_since", "last_since"], "timestamptz"),
     key=["warehouse", "sku", "block"],
 )
 
@@ -36,6 +40,8 @@ class _Entry(NamedTuple):
     place: int
     backordered: int
     ordered_complete: int
+    since: datetime
+    local: int
 
 
 def update_queues(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
@@ -48,21 +54,23 @@ def update_queues(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
     ordered = _ordered_complete(store, keys - before.keys()) | {k: e.ordered_complete for k, e in before.items()}
     after = dict(before)
     for key, envelope in changes:
-        if isinstance(envelope.event, StockBackordered):
+        if isinstance(event := envelope.event, StockBackordered):
             place = after[key].place if key in after else envelope.version
-            after[key] = _Entry(place // _BLOCK_SIZE, place, envelope.event.quantity, ordered.get(key, 0))
+            local = event.quantity if len(event.only_at) == 1 else 0
+            since = event.since or BEFORE_ALL
+            after[key] = _Entry(place // _BLOCK_SIZE, place, event.quantity, ordered.get(key, 0), since, local)
         else:
             after.pop(key, None)
     if left := before.keys() - after.keys():
         store.delete(QUEUE, left)
     if after:
         store.upsert(QUEUE, [(*key, *entry) for key, entry in after.items()])
-    if before or after:
-        _update_blocks(store, before, after)
+    if blocks := {(*key[:2], entry.block) for key, entry in (*before.items(), *after.items())}:
+        _update_blocks(store, blocks)
 
 
 def _ordered_complete(store: SqlRowStore, keys: set[BackorderKey]) -> dict[BackorderKey, int]:
-    """Return `promise_dates.ordered_complete` for these entries, without decoding the orders."""
+    """Return the units that `ship-complete` orders were placed with. Only the SQL queries of shops read this column."""
     if not keys:
         return {}
     rows = store.execute(_SQL["ordered_complete"], {"orders": list({key[2] for key in keys})}, prepare=False)
@@ -70,15 +78,11 @@ def _ordered_complete(store: SqlRowStore, keys: set[BackorderKey]) -> dict[Backo
     return {key: units.get(key[1:], 0) for key in keys}
 
 
-def _update_blocks(
-    store: SqlRowStore, before: Mapping[BackorderKey, _Entry], after: Mapping[BackorderKey, _Entry]
-) -> None:
-    blocks = Counter[tuple[str, str, int]]()
-    for sign, entries in ((-1, before), (1, after)):
-        for (warehouse, sku, _), entry in entries.items():
-            blocks[warehouse, sku, entry.block] += sign * max(entry.backordered, entry.ordered_complete)
-    blocks.update({(row[0], row[1], row[2]): row[3] for row in store.read(BLOCKS, blocks.keys())})
-    if empty := [key for key, claimed in blocks.items() if not claimed]:
+def _update_blocks(store: SqlRowStore, blocks: set[tuple[str, str, int]]) -> None:
+    warehouses, skus, numbers = map(list, zip(*blocks, strict=True))
+    arguments = {"warehouses": warehouses, "skus": skus, "blocks": numbers}
+    rows = list(store.execute(_SQL["block_totals"], arguments, prepare=False))
+    if empty := blocks - {row[:3] for row in rows}:
         store.delete(BLOCKS, empty)
-    if rows := [(*key, claimed) for key, claimed in blocks.items() if claimed]:
+    if rows:
         store.upsert(BLOCKS, rows)

@@ -30,7 +30,7 @@ from orderwright.application.projections.query_interface import (
     Total,
 )
 from orderwright.domain.process.actions import Action
-from orderwright.domain.process.promise_dates import Arrival, Place, Supplies, Supply
+from orderwright.domain.process.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
 from orderwright.infrastructure.postgres.database import Connection, Database
@@ -170,12 +170,12 @@ class ReadModelQueries:
         """Return the stock, queue and dated deliveries of these SKUs, with the places of these orders."""
         supplies: dict[str, dict[str, Supply]] = {}
         rows = self._rows("supplies", {"skus": list(skus), "orders": list(order_ids)})
-        for sku, warehouse, unallocated, claimed, arrivals, places in rows:
+        for sku, warehouse, unallocated, queued, arrivals, places in rows:
             supplies.setdefault(sku, {})[warehouse] = Supply(
                 unallocated=unallocated,
-                claimed=claimed,
+                queued=Queued(*queued),
                 arrivals=[Arrival(date.fromisoformat(day), *rest) for day, *rest in arrivals or ()],
-                places={order_id: Place(*place) for order_id, place in (places or {}).items()},
+                places={order_id: Place(Queued(*ahead), own) for order_id, (*ahead, own) in (places or {}).items()},
             )
         return supplies
 

@@ -93,22 +93,37 @@ CROSS JOIN jsonb_array_elements(e.data -> 'lines') AS line
 WHERE e.data ->> 'policy' = 'ship-complete'
 GROUP BY 1, 2
 
+-- name: block_totals
+SELECT k.warehouse, k.sku, k.block, t.*
+FROM unnest(%(warehouses)s::text[], %(skus)s::text[], %(blocks)s::bigint[]) AS k(warehouse, sku, block)
+CROSS JOIN LATERAL (
+    SELECT sum(q.backordered)::bigint AS claimed, sum(q.local)::bigint, min(q.since), max(q.since)
+    FROM stock_queue_v1 q
+    WHERE q.block = k.block AND q.sku = k.sku AND q.warehouse = k.warehouse AND q.backordered > 0) AS t
+WHERE t.claimed > 0
+
 -- One statement, so that the levels, queues and deliveries are from the same moment. The arrays are in subqueries, so
 -- that PostgreSQL reuses the plan; planning takes longer than execution.
 -- name: supplies
 SELECT l.sku, l.warehouse, l.on_hand - l.allocated,
-    (SELECT coalesce(sum(b.claimed), 0)::bigint FROM stock_queue_blocks_v1 b
+    (SELECT json_build_array(coalesce(sum(b.claimed - b.local), 0), coalesce(sum(b.local), 0)) FROM stock_queue_blocks_v1 b
      WHERE b.sku = l.sku AND b.warehouse = l.warehouse),
     (SELECT json_agg(json_build_array(d.expected_on, d.delivery, d.outstanding)) FROM stock_deliveries_v1 d
      WHERE d.sku = l.sku AND d.warehouse = l.warehouse AND d.expected_on IS NOT NULL),
     (SELECT json_object_agg(q.order_id, json_build_array(
-        (SELECT coalesce(sum(b.claimed), 0) FROM stock_queue_blocks_v1 b
-         WHERE b.sku = q.sku AND b.warehouse = q.warehouse AND b.block < q.block)
-        + (SELECT coalesce(sum(greatest(a.backordered, a.ordered_complete)), 0) FROM stock_queue_v1 a
-           WHERE a.block = q.block AND a.sku = q.sku AND a.warehouse = q.warehouse AND a.place < q.place),
-        greatest(q.backordered, q.ordered_complete), q.backordered))
+        ahead.flexible, ahead.local, CASE WHEN q.warehouse = l.warehouse THEN q.backordered ELSE 0 END))
      FROM stock_queue_v1 q
-     WHERE q.order_id = ANY ((SELECT %(orders)b::text[])::text[]) AND q.sku = l.sku AND q.warehouse = l.warehouse)
+     CROSS JOIN LATERAL (
+        SELECT coalesce(sum(part.claimed - part.local), 0) AS flexible, coalesce(sum(part.local), 0) AS local
+        FROM stock_queue_blocks_v1 b
+        CROSS JOIN LATERAL (
+            SELECT b.claimed, b.local WHERE b.last_since < q.since
+            UNION ALL
+            SELECT a.backordered, a.local FROM stock_queue_v1 a
+            WHERE b.last_since >= q.since AND a.block = b.block AND a.sku = b.sku AND a.warehouse = b.warehouse
+              AND (a.since, a.warehouse, a.place) < (q.since, q.warehouse, q.place)) AS part
+        WHERE b.sku = l.sku AND b.warehouse = l.warehouse AND b.first_since <= q.since) AS ahead
+     WHERE q.order_id = ANY ((SELECT %(orders)b::text[])::text[]) AND q.sku = l.sku)
 FROM stock_levels_v1 l
 WHERE l.sku = ANY ((SELECT %(skus)b::text[])::text[])
 

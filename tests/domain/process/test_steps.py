@@ -160,14 +160,16 @@ def fully_backordered() -> OrderView:
 
 
 def test_unfilled_backorder_is_rechecked_later() -> None:
-    result = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), with_stock())
+    context = with_stock()
+    steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), context)  # joins the queues
+    result = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), context)
     assert result == steps.StepResult(again_after=processes.Policy().backorder_recheck)
 
 
 def test_backorder_is_cancelled_after_the_timeout() -> None:
     context = replace(with_stock(), now=NOON + timedelta(days=31))
     result = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), context)
-    assert events_of(result) == {ORDER: ["CancellationRequested"]}
+    assert events_of(result)[ORDER] == ["CancellationRequested"]
 
 
 def test_backorder_timeout_starts_when_the_backorder_is_created() -> None:
@@ -181,7 +183,7 @@ def test_backorder_timeout_starts_when_the_backorder_is_created() -> None:
     )
     assert before_timeout.again_after
     timed_out = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), now=NOON + 2 * month))
-    assert events_of(timed_out) == {ORDER: ["CancellationRequested"]}
+    assert events_of(timed_out)[ORDER] == ["CancellationRequested"]
 
 
 def test_backorder_at_a_removed_warehouse_is_withdrawn() -> None:

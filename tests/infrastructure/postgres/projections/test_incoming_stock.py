@@ -81,10 +81,11 @@ def test_the_migrations_derive_the_new_columns_and_the_queues_from_existing_even
     execute(database, "ALTER TABLE stock_levels_v1 DROP transferred, DROP known")
 
     with psycopg.connect(database) as connection:
-        for name in ("0063_incoming_stock.sql", "0065_backorder_queues.sql"):
+        for name in ("0063_incoming_stock.sql", "0065_backorder_queues.sql", "0075_one_backorder_queue.sql"):
             connection.execute(files("orderwright.migrations").joinpath(name).read_bytes())
     assert verify(database, ["stock_levels"]) == []
     with closing(Database(database, size=1)) as pool:
         supply = ReadModelQueries(pool).supplies(["cup"], ["o1", "held", "q200", "again", "gone"])["cup"]["north"]
-    assert supply.claimed == 607
-    assert supply.places == {"o1": (0, 3, 1), "held": (3, 0, 0), "q200": (403, 2, 2), "again": (603, 4, 4)}
+    assert supply.queued == (605, 0)
+    places = {order_id: (place.ahead.flexible, place.own) for order_id, place in supply.places.items()}
+    assert places == {"o1": (0, 1), "held": (1, 0), "q200": (401, 2), "again": (601, 4)}
