@@ -7,6 +7,7 @@ from typing import TypeVar
 from msgspec import structs
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.payment_tokens import stored_token
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, positive
 from orderwright.application.submission import parse_note, parse_token
@@ -21,6 +22,7 @@ from orderwright.domain.order import editing
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.order.events import EditRequested, ShippingPolicy
+from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView, edits, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import value_remaining
 from orderwright.domain.process.custom_steps import progress
@@ -33,6 +35,9 @@ from orderwright.domain.streams import order_stream, stock_stream
 from orderwright.domain.values import Money, by_line, subtract_units
 
 L = TypeVar("L", Swap, NewLine)
+
+ENCRYPTED_PAYER = "another method"
+"""The stored `paid_by` of an edit whose own text is encrypted."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -49,7 +54,7 @@ class EditOrder(OrderCommand):
         remove: Quantities to remove by line number (from 1), such as `{2: 1}`.
         payment: The token of the payment method for a higher total. Only the difference is charged.
         paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`. It is stored
-            unencrypted, so it must not contain personal data.
+            encrypted, like a note.
         revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
         notify: Whether to email the customer once the edit is applied.
         note: An explanation, stored in the order's history.
@@ -139,7 +144,10 @@ class EditOrder(OrderCommand):
             edit = self._request(earlier.before, context)
         except CommandRefused:
             return False
-        return _is_same_request(edit, earlier.find(EditRequested)[0])
+        [stored] = earlier.find(EditRequested)
+        is_same_token = stored.token in {edit.token, self.payment}  # earlier releases did not encrypt it
+        payer = context.decrypt(stored.paid_by_note) if stored.paid_by_note else stored.paid_by
+        return is_same_token and payer == (self.paid_by or "") and _is_same_request(edit, stored)
 
     def notice(self, after: OrderView) -> str:
         edit = after.order.edits[-1] if after.order.edits else None
@@ -174,18 +182,27 @@ class EditOrder(OrderCommand):
         remove, recipes = dict(self.remove or ()), {**context.recipes, **self._kept_recipes(view)}
         units, lines = editing.changed_lines(view.order, view.handed_over(), remove, swaps, add, stocked)
         lines, bundles = expand_lines(lines, recipes, lines[-1].number + 1 if lines else 0)
+        payer = self._encrypted_payer(view, context)
         return EditRequested(
             number=len(view.order.edits) + 1,
             units=units,
             lines=lines,
             bundles=bundles,
-            token=self.payment or "",
-            paid_by=self.paid_by or "",
+            token=stored_token(self.payment or "", view, context),
+            paid_by=ENCRYPTED_PAYER if payer else self.paid_by or "",
+            paid_by_note=payer,
             notify=self.notify,
             by=context.actor,
             note=context.encrypt(view, self.note),
             at=context.now,
         )
+
+    def _encrypted_payer(self, view: OrderView, context: CommandContext) -> Note:
+        """Return `paid_by` encrypted. Return "" if the order has no key, or if the text only names the order's shop."""
+        if not self.paid_by or self.paid_by == require_placed(view).shop:
+            return ""
+        note = context.encrypt(view, self.paid_by)
+        return "" if note == self.paid_by else note
 
     def _require_payment(self, view: OrderView, edit: EditRequested, context: CommandContext) -> None:
         total = require_placed(view).total
@@ -253,7 +270,7 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
 
 def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
     """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
-    same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "token", "paid_by", "notify"))
+    same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "notify"))
     lines = [[structs.replace(line, digital=False) for line in edit.ordered_lines()] for edit in (first, second)]
     return same_fields and lines[0] == lines[1]
 

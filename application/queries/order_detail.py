@@ -1,9 +1,11 @@
 """Query one order with its status and events. Reads the event store, so only the promise dates can lag."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 from typing import Any
+
+from msgspec.structs import replace
 
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.custom_steps.queries import OrderStep, order_steps
@@ -31,7 +33,7 @@ from orderwright.domain.custom_steps.events import CustomStepReturned, CustomSte
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderClosed, OutcomeCorrected
+from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.job_dependencies import dependency_of
 from orderwright.domain.process.jobs import JobRow, Step
@@ -138,7 +140,8 @@ class OrderDetailQuery:
         With `as_of`, return its past state. That has no jobs, because the job queue keeps no history.
         """
         events, keys = order_events(self.store, order_id, as_of), self.keys()
-        summary, view = fold_order(events), view_of(order_id, events)
+        summary = fold_order(events)
+        view = view_of(order_id, _with_payers(events, keys) if personal_data else events)
         jobs = self.store.runs(order_id) if as_of is None else []
         if personal_data:
             jobs = [_with_message(job, view, keys) for job in jobs]
@@ -148,7 +151,7 @@ class OrderDetailQuery:
         stall = self.stall() if any(job.key.step is Step.ALLOCATE for job in jobs) else None
         if stall and order_id not in stall.orders:
             stall = None
-        # Payment tokens are not encrypted, so they are shown only together with the customer's other data.
+        # Older payment tokens are not encrypted, so they are shown only together with the customer's other data.
         tokens = personal_data and keys.decrypt(events[0].event.person) is not None
         return OrderDetail(
             summary=summary,
@@ -187,6 +190,19 @@ class OrderDetailQuery:
             backorder=describe_backorder(view, self.promises.of_orders([view])[0]),
             returns=describe_open_returns(view),
         )
+
+
+def _with_payers(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[RecordedEvent]:
+    """Yield the events with the decrypted text of how the shop collected each edit's payment."""
+    payers: dict[int, str] = {}
+    for recorded in events:
+        event = recorded.event
+        if isinstance(event, EditRequested) and event.paid_by_note:
+            payers[event.number] = keys.decrypt_note(event.paid_by_note)
+            event = replace(event, paid_by=payers[event.number])
+        elif isinstance(event, OrderEdited) and event.settled and event.number in payers:
+            event = replace(event, settled=replace(event.settled, by=payers[event.number]))
+        yield replace(recorded, event=event)
 
 
 def _with_message(job: JobRow, view: OrderView, keys: Decryptor) -> JobRow:

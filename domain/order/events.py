@@ -333,8 +333,10 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
 
     `due` is the amount, in minor units, that the order's payment does not cover. It is charged to `token`, or the shop
     has collected it as `paid_by` says. `out_of_stock` lists the added units that were not available at this time.
-    For `bundles`, see `OrderPlaced`.
+    For `bundles`, see `OrderPlaced`. If a person typed `paid_by`, that text is encrypted in `paid_by_note`.
     """
+
+    SCHEMA = 2
 
     number: int
     units: tuple[Units, ...]
@@ -345,6 +347,7 @@ class EditRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     due: int = 0
     token: str = ""
     paid_by: str = ""
+    paid_by_note: Note = ""
     notify: bool = False
     out_of_stock: tuple[Units, ...] = ()
     bundles: tuple[BundleLine, ...] = ()

@@ -491,6 +491,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
         **SHAPES["PaymentKeysReserved"],
         "keys": [{**SHAPES["PaymentKeysReserved"]["keys"][0], "request_digest?": "nonblank"}],
     },
+    "EditRequested": {**SHAPES["EditRequested"], "paid_by_note?": "text or encrypted"},
     "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
     "FulfillmentCreated": {

@@ -148,6 +148,30 @@ def test_text_from_services_is_shown_only_with_personal_data_and_is_erased(pipel
     assert canaries(dump(pipeline) + shown(order_ids) + cli(f"dlq show {ids[0]}")) == set()
 
 
+def test_payment_tokens_and_paid_by_are_used_as_given_and_are_erased(pipeline, tokens):
+    client, lid = pipeline.client, c.NewLine(sku="CUP", quantity=1, amount=500)
+    client.submit(ORDER | {"order_id": "A"})
+    pipeline.run_until_idle()
+    client.submit(ORDER | {"order_id": "B"})
+    assert client.execute(c.ChangePaymentToken("B", token="tok_CANARY-first")).status == "no_change"
+    client.execute(c.ChangePaymentToken("B", token="tok_CANARY-second"))
+    client.execute(c.HoldOrder("B"))
+    for payment in ({"paid_by": "Transfer from CANARY-iban"}, {"payment": "tok_CANARY-surcharge"}):
+        client.execute(c.EditOrder("B", add=[lid], **payment))
+        pipeline.run_until_idle()
+    client.execute(c.ReleaseOrder("B"))
+    pipeline.run_until_idle()
+
+    assert client.get_order("B").outcome == "delivered"
+    assert sorted(tokens) == ["tok_CANARY-first", "tok_CANARY-second", "tok_CANARY-surcharge"]
+    assert json.loads(cli("orders show B --json"))["settled"] == [{"by": "Transfer from CANARY-iban", "amount": 500}]
+    assert canaries(shown("B")) >= PAYMENTS
+    assert canaries(dump(pipeline) + repr(list(client.events()))) == set()
+
+    cancel_and_erase(pipeline, "AB")
+    assert canaries(dump(pipeline) + shown("AB")) == set()
+
+
 def test_every_token_of_a_checkout_payment_stays_readable_for_the_business_rules():
     prefixes = {prefix for provider in PROVIDERS for prefix in provider.payments.prepaid_token_prefixes}
     assert prefixes == set(CHECKOUT_PREFIXES)
