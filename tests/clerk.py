@@ -116,8 +116,6 @@ class Clerk:
             return self.facts.payment_token is not None
         if action.name is ActionName.SETTLE:
             return action.amount is not None  # otherwise a person must work out the amount
-        if action.name is ActionName.WITHDRAW_REFUND:
-            return action.when is not None  # only a fact can show that an approved refund is not owed
         return action.name in _COMMANDS
 
     def _execute(self, order_id, action):
@@ -137,7 +135,12 @@ def _lines(action):
 
 def _resolve_parcel(resolution):
     return lambda order, action, _: c.ResolveParcel(
-        order, parcel=action.parcel, resolution=resolution, problem=action.reason or None, lines=_lines(action)
+        order,
+        parcel=action.parcel,
+        resolution=resolution,
+        problem=action.reason or None,
+        lines=_lines(action),
+        earlier_refunds=action.earlier_refunds,
     )
 
 
@@ -146,7 +149,9 @@ def _record(outcome):
 
 
 def _settle_return(resolution):
-    return lambda order, action, _: c.SettleReturn(order, number=action.number, resolution=resolution)
+    return lambda order, action, _: c.SettleReturn(
+        order, number=action.number, resolution=resolution, earlier_refunds=action.earlier_refunds
+    )
 
 
 def _resolve_replacement(resolution):

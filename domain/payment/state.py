@@ -161,13 +161,15 @@ class Refund(Struct, frozen=True, kw_only=True):
 class Dispute(Struct, frozen=True, kw_only=True, gc=False):
     """A chargeback. `lost` is None while it is undecided. `refund` is the external refund that paid it, if any.
 
-    `appeals` counts how often it was reopened after a decision.
+    `appeals` counts how often it was reopened after a decision. `unsettled` lists the numbers of Orderwright's own
+    refunds that no operator had settled when it was lost. If one of them fails, the dispute has paid it instead.
     """
 
     amount: Money
     lost: bool | None = None
     refund: str = ""
     appeals: int = 0
+    unsettled: frozenset[int] = frozenset()
 
 
 class FraudAlert(Struct, frozen=True, kw_only=True, gc=False):
@@ -303,7 +305,7 @@ class Payment(Struct, frozen=True, kw_only=True):
         return sum(amount.amount for amount in amounts if amount.currency == currency)
 
     def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
-        """Return how much of each rejected or bounced refund, by number, was then refunded at the provider.
+        """Return how much of each rejected or bounced refund, by number, an external refund or a lost dispute paid.
 
         With `failed`, count instead the external refunds that failed too, for the refunds that are still owed.
         """
@@ -312,9 +314,15 @@ class Payment(Struct, frozen=True, kw_only=True):
         for number, _, share in self.shares():
             if share.state in states and share.amount.currency == currency:
                 owed[number] += share.amount.amount
-        for refund in self.external_refunds.values():
-            left = refund.amount.amount if (refund.failed, refund.amount.currency) == (failed, currency) else 0
-            for number in refund.unsent:
+        payouts = [
+            (refund.amount, refund.unsent) for refund in self.external_refunds.values() if refund.failed == failed
+        ]
+        if not failed:
+            lost = [dispute for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
+            payouts += [(dispute.amount, tuple(sorted(dispute.unsettled))) for dispute in lost]
+        for amount, numbers in payouts:
+            left = amount.amount if amount.currency == currency else 0
+            for number in numbers:
                 part = min(left, owed[number] - replaced[number])
                 replaced[number] += part
                 left -= part
@@ -497,10 +505,14 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
             return _update_share(payment, event, state=how)
         case Disputed(reference=reference, amount=amount):
             earlier = payment.disputes.get(reference)
-            opened = Dispute(amount=amount, appeals=earlier.appeals + 1 if earlier else 0)
+            opened = Dispute(amount=amount)
+            if earlier:
+                opened = replace(opened, appeals=earlier.appeals + 1, unsettled=earlier.unsettled)
             return replace(payment, disputes={**payment.disputes, reference: opened})
         case DisputeDecided(reference=reference, lost=lost):
-            decided = replace(payment.disputes[reference], lost=lost, refund=event.refund)
+            dispute = payment.disputes[reference]
+            unsettled = {number for number, _, share in payment.shares() if lost and share.state != "elsewhere"}
+            decided = replace(dispute, lost=lost, refund=event.refund, unsettled=dispute.unsettled | unsettled)
             return replace(payment, disputes={**payment.disputes, reference: decided})
         case FraudAlertOpened(reference=reference):
             alert = FraudAlert(payment=event.payment, kind=event.kind)

@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.money_formatting import major_units
+from orderwright.domain.returns import EarlierRefunds
 from orderwright.domain.values import Money, Units
 
 
@@ -82,6 +83,7 @@ class Condition(StrEnum):
     PARCEL_LACKED_UNITS = auto()
     STOCK_IS_WRONG = auto()
     SHIP_REGARDLESS = auto()
+    UNRELATED_REFUND = auto()
     CANCELLED_AFTER_BACKUP = auto()
     EDITED_AFTER_BACKUP = auto()
     REFUND_WAS_PAID = auto()
@@ -114,6 +116,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     reason: str = ""
     amount: Money | None = None
     units: tuple[Units, ...] = ()
+    earlier_refunds: EarlierRefunds | None = None
     warehouse: str = ""
     sku: str = ""
     quantity: int = 0
@@ -138,6 +141,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "problem": f"--problem {self.reason}" if self.reason else "",
             "amount": major_units(self.amount.amount, self.amount.currency) if self.amount else "",
             "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
+            "earlier": f"--earlier-refunds {self.earlier_refunds}" if self.earlier_refunds else "",
             "warehouse": self.warehouse or "WAREHOUSE",
             "sku": shell_quote_id(self.sku),
             "quantity": self.quantity,
@@ -156,6 +160,7 @@ _CLAUSES = {
     Condition.PARCEL_LACKED_UNITS: "the parcel lacked the units",
     Condition.STOCK_IS_WRONG: "the recorded stock is wrong",
     Condition.SHIP_REGARDLESS: "the goods must ship regardless",
+    Condition.UNRELATED_REFUND: "the money that the customer already got back was for something else",
     Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
@@ -184,15 +189,15 @@ _COMMANDS = {
     ActionName.RECORD_DELIVERED: "orders parcel {order} {parcel} delivered",
     ActionName.RECORD_LOST: "orders parcel {order} {parcel} lost",
     ActionName.RECORD_RETURNED: "orders parcel {order} {parcel} returned",
-    ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines}",
-    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines}",
+    ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines} {earlier}",
+    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines} {earlier}",
     ActionName.RETURN_UNBILLED: "returns create {order} --all --unbilled",
     ActionName.APPROVE_RETURN: "returns approve {order} {number}",
     ActionName.REJECT_RETURN: "returns reject {order} {number}",
     ActionName.CANCEL_RETURN: "returns cancel {order} {number}",
     ActionName.BUY_RETURN_LABEL: "returns buy-label {order} {number}",
-    ActionName.REFUND_RETURN: "returns settle {order} {number} --refund",
-    ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange",
+    ActionName.REFUND_RETURN: "returns settle {order} {number} --refund {earlier}",
+    ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange {earlier}",
     ActionName.CLOSE_RETURN: "returns settle {order} {number} --no-refund",
     ActionName.REFUND_REPLACEMENT: "returns resolve-cancelled {order} --refund",
     ActionName.RESEND_REPLACEMENT: "returns resolve-cancelled {order} --exchange",

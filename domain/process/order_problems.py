@@ -12,8 +12,8 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.payment.state import Share
-from orderwright.domain.process import fraud_alerts, goods_checks, non_gateway_refunds
-from orderwright.domain.process.actions import Action, ActionName, Advice, Condition
+from orderwright.domain.process import compensation_advice, fraud_alerts, goods_checks, non_gateway_refunds
+from orderwright.domain.process.actions import Action, ActionName, Condition
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.events import Debt, ShopChange
@@ -21,7 +21,12 @@ from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.lost_refunds import reason_to_confirm
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.payment_balance import balance, failed_external_refunds, unexplained_external_refunds
+from orderwright.domain.process.payment_balance import (
+    balance,
+    failed_external_refunds,
+    refund_limit,
+    unexplained_external_refunds,
+)
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.shop_changes import can_still_ship, has_shipped, open_conflicts
 from orderwright.domain.process.steps.context import require_placed
@@ -186,7 +191,7 @@ def money_owed(view: OrderView) -> list[Item]:
             "external_refund",
             failed_external_refunds(view),
             "to the customer: a refund made at the provider failed",
-            "Unless a later refund has replaced it, pay the customer another way. Then record it as settled.",
+            "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled.",
         ),
         *_debt(
             view,
@@ -222,17 +227,24 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> I
     """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
     amount, key = _money(view, total - view.process.settled.get(debt, 0)), f"{debt}-{total}"
     if amount.amount > 0:
-        is_certain = debt != "outside" or not (view.process.shop_changes or view.process.shop.conflicts)
-        actions = [Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)]
+        if debt == "outside":
+            is_certain = not (view.process.shop_changes or view.process.shop.conflicts)
+        else:
+            is_certain = debt == "overpayment" or not view.payment.taken_back()
+        actions: tuple[Action, ...] = (
+            Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None),
+        )
         if debt == "overpayment":
-            actions.append(Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount))
+            actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
+        if debt != "outside" and (wait := compensation_advice.wait_for_payment(view)):
+            action, actions = wait
         yield Item(
             kind=Kind.MONEY_OWED,
             key=key,
             tag=f"{format_money(amount)} owed",
             problem=f"{format_money(amount)} is owed {cause}",
             action=action,
-            actions=tuple(actions),
+            actions=actions,
             amount=amount,
             debt=debt,
         )
@@ -247,31 +259,35 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
             if share.state in {"refused", "bounced"}
             or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
         ]
-        if codes and any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
+        if not codes:
+            continue
+        if any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
             yield _unconfirmed_refund(view, number, [share.amount for share in owed.values()])
-        elif codes:
-            first, *others = [share.amount for share in owed.values()]
-            amount = sum(others, first)
-            cause = f"refund {number} failed ({codes[0]})"
-            action = "Retry its dead letter, or pay the customer another way and record it as settled."
-            alternative = Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number)
-            if replaced := min(amount.amount, view.payment.replaced_refunds(amount.currency)[number]):
-                paid = Money(amount=replaced, currency=amount.currency)
-                amount = Money(amount=amount.amount - replaced, currency=amount.currency)
-                cause += f", but {format_money(paid)} of it was refunded at the provider"
-                action = "Pay only the rest, then record" if amount.amount else "Do not pay it again: record"
-                action += " it as settled. If the two refunds are unrelated, withdraw this one and refund again."
-                alternative = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number)
-            yield Item(
-                kind=Kind.MONEY_OWED,
-                key=f"refund-{number}",
-                tag=f"{format_money(amount)} owed",
-                problem=f"{format_money(amount)} is owed to the customer: {cause}",
-                action=action,
-                actions=(Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount), alternative),
-                amount=amount,
-                debt=number,
+            continue
+        first, *others = [share.amount for share in owed.values()]
+        unpaid = sum(others, first)
+        replaced = min(unpaid.amount, view.payment.replaced_refunds(unpaid.currency)[number])
+        amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
+        cause = f"refund {number} failed ({codes[0]})"
+        if replaced:
+            how = (
+                "returned by the provider or a lost dispute"
+                if view.payment.taken_back()
+                else "refunded at the provider"
             )
+            cause += f", but {format_money(unpaid - amount)} of it was {how}"
+        settle = Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount)
+        action, actions = compensation_advice.for_failed_refund(view, settle, number, is_replaced=replaced > 0)
+        yield Item(
+            kind=Kind.MONEY_OWED,
+            key=settle.item,
+            tag=f"{format_money(amount)} owed" if amount.amount else f"refund {number} not settled",
+            problem=f"{format_money(amount) if amount.amount else 'Nothing'} is owed to the customer: {cause}",
+            action=action,
+            actions=actions,
+            amount=amount,
+            debt=number,
+        )
 
 
 def _awaits_confirmation(view: OrderView, parcel: str, share: Share) -> bool:
@@ -434,6 +450,8 @@ def _payment_checks(view: OrderView) -> Iterator[Item]:
         if alert.kind == "review":
             action = "Decide the review at the payment provider."
             problem += "; the capture waits for it" if fraud_alerts.delays_capture(view) else ""
+        elif compensation_advice.wait_for_payment(view) or not refund_limit(view):
+            action = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."
         else:
             action = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
             actions.append(Action(ActionName.REFUND_ALL, view.order_id, then_dismiss=True))
@@ -499,7 +517,7 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
             action = f"Return {blocking[-1]} includes its goods. Cancel that return, then reship or refund the parcel."
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
-            action, actions = _compensate(view, number, eligibility.units_of(view, units))
+            action, actions = compensation_advice.for_parcel(view, number, units)
         yield Item(
             kind=Kind.UNDELIVERED,
             key=f"parcel-{number}",
@@ -509,15 +527,6 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
             actions=(*actions, _dismiss(view, f"parcel-{number}")),
             amount=_money(view, value),
         )
-
-
-def _compensate(view: OrderView, parcel: int, units: tuple[Units, ...]) -> Advice:
-    """Advise how to compensate the customer for the units of a lost or returned parcel."""
-    reason = view.fulfillments[parcel].undelivered or ""
-    refund = Action(ActionName.REFUND_UNITS, view.order_id, parcel=parcel, units=units, reason=reason)
-    if view.returns.link:
-        refund = Action(ActionName.REFUND_PARCEL, view.order_id, parcel=parcel)
-    return "Refund or reship it.", (refund, Action(ActionName.RESHIP_PARCEL, view.order_id, parcel=parcel, units=units))
 
 
 def _returns(view: OrderView) -> Iterator[Item]:
@@ -547,16 +556,14 @@ def _returns(view: OrderView) -> Iterator[Item]:
             )
         elif item.status is ReturnStatus.RECEIVED:
             arrived = f"{item.received().total()} of {item.reserved().total()} unit(s)"
-            names = [ActionName.CLOSE_RETURN]
-            if not item.is_unbilled():
-                names = [ActionName.REFUND_RETURN, ActionName.EXCHANGE_RETURN, *names]
+            action, actions = compensation_advice.for_return(view, number)
             yield Item(
                 kind=Kind.RETURN,
                 key=f"return-{number}-received",
                 tag=f"return {number} not settled",
                 problem=f"Return {number} is not settled, and {arrived} have arrived",
-                action=f"{'Settle it' if item.is_unbilled() else 'Refund or exchange the units'} once you expect no more.",
-                actions=tuple(Action(name, view.order_id, number=number) for name in names),
+                action=action,
+                actions=actions,
             )
 
 

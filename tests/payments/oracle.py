@@ -152,9 +152,10 @@ class Oracle:
         checks = " ".join(item.problem for item in items if item.kind == "payment_check")
         for refund in failures:
             assert refund["id"] in checks or refund["id"] not in self.resolutions, "unlisted: a resolution has failed"
-        # Dashboard refunds can replace a failed refund, but only one that is still listed for an operator to confirm.
+        # Dashboard refunds and lost disputes can replace a failed refund that is listed for an operator to confirm.
         listed = "refund" in self.repaid or any(item.key.startswith("refund-") for item in items)
         paid = sum(refund["amount"] for refund in self._refunds() if refund["metadata"] or listed)
+        paid += sum(dispute["amount"] for dispute in self._disputes() if listed)
         assert paid + paid_by_hand + owed >= self.approved_refunds, (
             f"unlisted: an approved refund was not paid, {state}"
         )

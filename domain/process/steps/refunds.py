@@ -211,7 +211,9 @@ def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
     number, parcel, share = view.payment.share_of(key.ordinal)
     receipt, pending = view.payment.receipts[parcel], view.payment.open
     if not pending and share.state != "owed" and view.payment.replaced_refunds(share.amount.currency)[number]:
-        return StepResult(failed=f"a refund made at the provider counts toward refund {number}: settle or withdraw it")
+        return StepResult(
+            failed=f"a lost dispute or a refund made at the provider counts toward refund {number}: settle or withdraw it"
+        )
     changes = on_payment(view, payments.StartRefund(ordinal=key.ordinal, at=context.now))
     if share.state == "bounced":
         return StepResult(

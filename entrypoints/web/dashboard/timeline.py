@@ -92,6 +92,8 @@ def _describe_call(event: object) -> str:
             details.append(event.operation)
         case ReturnLabelCallStarted():
             details.append(f"{event.operation} the label for return {event.number}")
+        case _:
+            pass
     return ": ".join(details)
 
 

@@ -1,0 +1,71 @@
+"""The advice on a failed refund or another debt never pays a customer who gets the money from a dispute."""
+
+import pytest
+
+from orderwright.domain.process.order_problems import order_items
+from tests.payments.scenario import run
+
+OVERTAKEN = "manual: submit; ship; refund {refund}; dispute {dispute}; settle_refund failed; poll"
+
+
+def advice(history):
+    """Return the amount and the names of the actions of each item, by key."""
+    items = order_items(run(history, finish=False).view)
+    return {item.key: (item.amount.amount, [action.name for action in item.actions]) for item in items}
+
+
+def test_a_failed_refund_waits_for_an_open_dispute():
+    assert advice(OVERTAKEN.format(refund=4499, dispute=4499))["refund-1"] == (4499, ["show_order"])
+
+
+def test_a_failed_refund_is_owed_after_a_won_dispute():
+    items = advice(OVERTAKEN.format(refund=4499, dispute=4499) + "; decide won; poll")
+    assert items == {"refund-1": (4499, ["settle", "review_failed_refunds"])}
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "settle_refund failed; poll; decide lost; poll",
+        "settle_refund failed; decide lost; poll",
+        "decide lost; poll; settle_refund failed; poll",
+        "settle_refund failed; decide won; poll; appeal; poll; decide lost; poll",
+    ],
+)
+@pytest.mark.parametrize(
+    ("refund", "dispute", "expected"),
+    [
+        (4499, 4499, {"refund-1": 0}),
+        (500, 4499, {"refund-1": 0, "shortfall-3999": 3999}),
+        (2000, 500, {"refund-1": 1500}),
+    ],
+)
+def test_a_lost_dispute_counts_toward_a_failed_refund(steps, refund, dispute, expected):
+    items = order_items(run(f"manual: submit; ship; refund {refund}; dispute {dispute}; {steps}").view)
+    assert {item.key: item.amount.amount for item in items} == expected
+    assert items[0].actions[0].amount == items[0].amount
+    assert items[0].problem.startswith("Nothing is owed") == (expected["refund-1"] == 0)
+
+
+def test_a_dispute_that_was_lost_before_the_refund_does_not_count_toward_it():
+    history = "manual: submit; ship; dispute 500; decide lost; poll; refund 700"
+    assert advice(history)["refund-1"][0] == 700
+
+
+def test_a_failed_refund_at_stripe_waits_for_an_open_dispute():
+    history = "manual: submit; ship; stripe_refund 500; poll; settle_refund failed; dispute; poll"
+    owed = [actions for key, (_, actions) in advice(history).items() if not key.startswith("dispute")]
+    assert owed
+    assert all(actions == ["show_order"] for actions in owed)
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        "automatic too_much: submit; dispute; clerk 0",
+        ": race 4 capture; submit; stripe_refund 500; dispute; clerk 1",
+        "manual: submit; ship; refund 4499; dispute; settle_refund failed; clerk 0; decide lost; clerk 0",
+    ],
+)
+def test_a_clerk_pays_nothing_that_a_dispute_returns(history):
+    assert run(history).oracle.repaid.total() == 0

@@ -1,0 +1,60 @@
+"""Following the advice on a lost parcel or a return compensates the customer once."""
+
+from contextlib import closing
+from random import Random
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.domain import outside
+from orderwright.domain.errors import Poison
+from orderwright.domain.process.actions import Condition
+from orderwright.domain.process.order_problems import order_items
+from tests.clerk import Clerk, Facts
+from tests.returns.shop import ReturnsShop
+
+
+class UnrelatedRefund(Facts):
+    def is_true(self, action):
+        return action.when is Condition.UNRELATED_REFUND
+
+
+def test_an_earlier_refund_is_deducted_from_that_of_a_lost_parcel(lost):
+    lost.do(c.RefundOrder("o1", amount=300))
+    assert Clerk(lost).work_through("o1") == []
+    assert lost.amounts("refunds") == [300, 3700]
+
+
+def test_an_unrelated_refund_is_not_deducted(lost):
+    lost.do(c.RefundOrder("o1", amount=300))
+    assert Clerk(lost, UnrelatedRefund()).work_through("o1") == []
+    assert lost.amounts("refunds") == [300, 4000]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_the_refunded_units_of_a_lost_parcel_are_neither_refunded_again_nor_reshipped(lost, seed):
+    lost.do(c.RefundOrder("o1", lines={1: 1}))
+    assert Clerk(lost, random=Random(seed)).work_through("o1") == []
+    replacement = lost.view("o1-R1").order.placed
+    resent = [(line.sku, line.quantity) for line in replacement.lines] if replacement else []
+    assert (sum(lost.amounts("refunds")), resent) in [(4000, []), (333, [("cup", 2), ("pot", 1)])]
+
+
+def test_an_earlier_refund_is_deducted_from_that_of_a_return(delivered):
+    delivered.do(c.RefundOrder("o1", amount=300))
+    delivered.do(c.CreateReturn("o1", lines={2: 1}))
+    delivered.do(c.ReceiveReturn("o1", number=1, restock=True))
+    assert Clerk(delivered).work_through("o1") == []
+    assert delivered.amounts("refunds") == [300, 2700]
+
+
+def test_a_refund_with_an_unknown_outcome_is_not_paid_in_another_way():
+    with closing(ReturnsShop()) as shop:
+        shop.receive("cup", 3)
+        shop.receive("pot", 1)
+        shop.submit()
+        shop.ship()
+        shop.world.faults[outside.RefundPayment] = [Poison("unreadable response")]
+        shop.do(c.RefundOrder("o1", amount=300))
+        [item] = order_items(shop.view("o1"))
+    assert [action.name for action in item.actions] == ["review_failed_refunds"]
