@@ -160,11 +160,19 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:
     effect = f"Releasing it ships the remaining goods and charges {_format(view, due) if due else 'nothing more'}."
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
+    if any(view.fulfillments[number].open for number in unshipped):
+        action = "A parcel's last request has no result. Wait for it or resolve its dead letter before you continue."
+        return action, (Action(ActionName.SHOW_ORDER, view.order_id),)
+    # A report comes before a cancellation, which would refund the goods that have left.
     reports = _reports_if_left(view, unshipped)
+    if_left = "If goods have left, report them as shipped."
+    if view.order.to_plan():
+        if_left += " If no parcel has them, first repeat their stock deliveries and run `orderwright recover` again."
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:
-        return f"If the order was cancelled after the backup, cancel it again. {effect}", (cancel, release, *reports)
-    action = "Repeat any lost cancellation, edit, hold or address change. If goods have left, report them as shipped."
-    return f"{action} Otherwise, release the order. {effect}", (release, cancel, repeat_edit, *reports)
+        action = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
+        return action, (*reports, cancel, release)
+    action = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
+    return action, (release, repeat_edit, *reports, cancel)
 
 
 def _lost_paid_edit(view: OrderView) -> int:

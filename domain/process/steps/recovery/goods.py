@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.order import LinesCancelled
+from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.order_view import OrderView
@@ -19,7 +19,9 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
     on_fulfillment,
+    on_order,
     on_stocks,
     parcel_stock,
     request_check,
@@ -99,13 +101,17 @@ def plan_for_a_report(draft: Draft) -> None:
     """Create the parcels of an order that may have shipped, so that staff can report them while it is on hold."""
     order, context = draft.view.order, draft.context
     has_stock = all(stream in context.stock for stream in stock_to_allocate(draft.view, context.warehouses))
-    if order.holds or order.cancelling or split_physical_and_digital(order)[1] or not (order.to_plan() and has_stock):
+    is_blocked = order.holds.keys() - {HoldReason.RECOVERY} or order.cancelling
+    if is_blocked or split_physical_and_digital(order)[1] or not (order.to_plan() and has_stock):
         return
+    # The hold of an earlier check would prevent the plan. This check places it again in the same transaction.
+    release = on_order(draft.view, ReleaseHold(reason=HoldReason.RECOVERY, note="", by="recovery", at=context.now))
     savepoint = context.stock.savepoint()
-    changes = allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), context).changes
+    changes = allocate(after(draft.view, release), JobKey(draft.view.order_id, Step.ALLOCATE), context).changes
     kinds = {type(event) for _, events in changes for event in events}
     if fulfillments.FulfillmentCreated in kinds and LinesCancelled not in kinds:
-        draft.apply(changes)
+        draft.doubts += draft.view.process.recovery.doubts if release else ()
+        draft.apply(release + changes)
     else:
         context.stock.roll_back(savepoint)
 
