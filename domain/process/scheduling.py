@@ -260,7 +260,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif order.cancelling:
         yield from _cancellation_jobs(view, 0, order.plans + len(order.cancelled_lines) + 1)
     elif edits.payment_must_wait(view):
-        yield from _jobs_before_surcharge(view)
+        yield from _jobs_before_surcharge(view, policy)
     elif order.editing:
         yield from _edit_jobs(view, order.editing.number)
     elif order.holds:
@@ -278,9 +278,14 @@ def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[Des
         yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
 
 
-def _jobs_before_surcharge(view: OrderView) -> Iterator[DesiredJob]:
-    """Yield the risk check, which an ordinary hold must not delay here, and the jobs of a stopped order."""
+def _jobs_before_surcharge(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
+    """Yield the risk check, which an ordinary hold must not delay here, and the jobs of a stopped order.
+
+    A payment that the customer made at checkout is read at once, because it may be captured already.
+    """
     order = view.order
+    if order.editing and order.editing.token.startswith(policy.paid_before):
+        yield from _edit_jobs(view, order.editing.number)
     if order.risk is None and HoldReason.RECOVERY not in order.holds:
         yield _job(view, Step.RISK, 0, order.changes + 1)
     if order.holds or blocks(view, "authorize"):

@@ -170,6 +170,16 @@ def test_a_dispute_of_the_second_payment_holds_the_goods(open_shop):
     assert (shop.holds(), balance(shop.view("o1")).disputed) == (["HIGH_RISK_OF_FRAUD"], 700)
 
 
+@pytest.mark.parametrize(("kind", "status"), [("prepaid", "captured"), ("checkout", "authorized")])
+def test_during_a_fraud_hold_a_checkout_payment_is_recorded_but_not_captured(open_shop, kind, status):
+    shop = open_shop()
+    shop.do(c.HoldOrder("o1", reason="HIGH_RISK_OF_FRAUD"))
+    add_lid(shop, shop.token(kind, 700))
+    assert shop.view("o1").payment.surcharges[1].status == status
+    shop.do(c.ReleaseOrder("o1"))
+    assert finish(shop) == [TOTAL, 700]
+
+
 def test_refunds_returns_and_the_report_span_both_payments(open_shop):
     shop = open_shop()
     add_lid(shop, shop.token("prepaid", 700))

@@ -164,6 +164,27 @@ def test_a_unit_stays_in_its_parcel_when_it_becomes_part_of_a_bundle_and_back(sh
     assert (pick_list(shop), shop.stock("cup").available(), shop.backorders("o2")) == ({1: {"pot": 1}}, 2, {1: 1})
 
 
+def test_a_later_order_does_not_get_a_unit_that_waits_for_the_rest_of_its_bundle(shop):
+    shop.fill(pot=1)
+    pot = {"sku": "pot", "quantity": 1, "amount": 3000}
+    shop.order(pot)
+    shop.order(pot, order_id="o2")
+    missing = edit(shop, swap=[c.Swap(line=1, sku="set")]).effect.out_of_stock
+    assert ([(units.sku, units.quantity) for units in missing], shop.backorders("o2")) == ([("cup", 2)], {1: 1})
+    shop.fill(cup=2)
+    assert pick_list(shop) == {2: {"pot": 1, "cup": 2}}
+
+
+def test_a_later_order_does_not_get_units_of_two_parcels_that_become_one_bundle(shop):
+    pot = {"sku": "pot", "quantity": 1, "amount": 3000}
+    shop.fill(pot=1)
+    shop.order(pot, CUP | {"quantity": 2})
+    shop.fill(cup=2)
+    shop.order(pot, order_id="o2")
+    assert edit(shop, swap=[c.Swap(line=1, sku="set")], remove={2: 2}).effect.out_of_stock == ()
+    assert (pick_list(shop), shop.backorders("o2")) == ({3: {"pot": 1, "cup": 2}}, {1: 1})
+
+
 def test_the_preview_knows_that_a_bundle_ships_from_one_warehouse(shop):
     shop.fill(lamp=1, pot=1)
     shop.fill("south", cup=2)

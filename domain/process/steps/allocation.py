@@ -63,7 +63,7 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if (due := release_date(view)) and context.now < due:
         return StepResult(again_after=due - context.now)
     demand, digital = split_physical_and_digital(order)
-    pickup, warehouses = _pickup_sender(placed, context), _candidates(view, demand, context)
+    pickup, warehouses = _pickup_sender(placed, context), candidate_warehouses(view, demand, context)
     if pickup == "customer" and context.warehouses and not warehouses:
         return _hold_for_unknown_store(view, placed.pickup_at or context.warehouses[0].id, context)
     with_parcel = set(_changeable_parcels(view, context).values()) if order.awaits_added_units else ()
@@ -121,12 +121,17 @@ def _complete_waiting_parcels(
             not_in_box = subtract_units(restored, subtract_units(parcel.packed, parcel.units))
             changes += request_check(view, number, "addition", not_in_box if parcel.packed else (), context)
         if new:
-            joined = fulfillments.UnitsAdded(units=new, at=context.now)
-            changes += on_fulfillment(view, number, fulfillments.Record(event=joined))
-            changes += _outdate_label(view, number, context)
-            changes += request_check(view, number, "addition", new if parcel.may_be_packed() else (), context)
-        changes += () if parcel.is_untracked() else _allocate_stock(view, added, context, additional=True)
+            changes += add_to_parcel(view, number, new, context)
+        changes += () if parcel.is_untracked() else allocate_stock(view, added, context, additional=True)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
+
+
+def add_to_parcel(view: OrderView, number: int, units: tuple[Units, ...], context: Context) -> Changes:
+    """Let units that an edit added join a parcel, whose label and box may then be wrong. This allocates no stock."""
+    joined = fulfillments.UnitsAdded(units=units, at=context.now)
+    changes = on_fulfillment(view, number, fulfillments.Record(event=joined)) + _outdate_label(view, number, context)
+    not_in_box = units if view.fulfillments[number].may_be_packed() else ()
+    return changes + request_check(view, number, "addition", not_in_box, context)
 
 
 def _changeable_parcels(view: OrderView, context: Context) -> dict[int, str]:
@@ -159,7 +164,7 @@ def _pickup_sender(placed: orders.OrderPlaced, context: Context) -> fulfillments
     return "service_pickup" if by_service else "customer"
 
 
-def _candidates(view: OrderView, demand: Sequence[Units], context: Context) -> list[Warehouse]:
+def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Context) -> list[Warehouse]:
     """Return the warehouses that may ship the order, most preferred first. A store is staffed by the shop."""
     placed, policy = require_placed(view), context.policy
     pickup = _pickup_sender(placed, context)
@@ -284,10 +289,11 @@ def create_parcel(
     changes = on_fulfillment(view, number, setup.create(view.order_id, assignment, context.now))
     if not assignment.warehouse or setup.untracked:
         return changes
-    return changes + _allocate_stock(view, assignment, context)
+    return changes + allocate_stock(view, assignment, context)
 
 
-def _allocate_stock(view: OrderView, assignment: orders.Assignment, context: Context, **options: bool) -> Changes:
+def allocate_stock(view: OrderView, assignment: orders.Assignment, context: Context, **options: bool) -> Changes:
+    """Allocate stock to the assignment's parcel. For `options`, see `stocks.Allocate`."""
     allocations = []
     for sku, quantity in sorted(by_sku(assignment.units).items()):
         allocate = stocks.Allocate(

@@ -91,7 +91,7 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
     for change in plan.parcels:
         changes += _complete_bundles(after(view, changes), change, context)
         if view.fulfillments[change.number].may_be_packed():
-            changes += request_check(view, change.number, "addition", change.added + change.exchanged, context)
+            changes += request_check(view, change.number, "addition", change.exchanged, context)
     return changes
 
 
@@ -105,14 +105,12 @@ def _renumber(view: OrderView, change: ParcelChange, context: Context) -> Change
 def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -> Changes:
     if not change.added:
         return ()
-    joined = fulfillments.UnitsAdded(units=change.added, at=context.now)
-    changes = on_fulfillment(view, change.number, fulfillments.Record(event=joined))
-    changes += allocation._outdate_label(view, change.number, context)  # noqa: SLF001
+    changes = allocation.add_to_parcel(view, change.number, change.added, context)
     if view.fulfillments[change.number].is_untracked():
         return changes
     parcel_id = fulfillment_id(view.order_id, change.number)
     added = orders.Assignment(fulfillment_id=parcel_id, warehouse=change.warehouse, units=change.added)
-    return changes + allocation._allocate_stock(view, added, context, additional=True)  # noqa: SLF001
+    return changes + allocation.allocate_stock(view, added, context, additional=True)
 
 
 def _declares_prices(view: OrderView, change: ParcelChange, context: Context) -> bool:
@@ -127,32 +125,31 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     event = editing.apply(view.order, edit, view.handed_over(), context.now)
     edited = replace(view, order=orders.evolve(view.order, event))
     needed = allocation.split_physical_and_digital(edited.order)[0]
-    warehouses = allocation._candidates(edited, needed if edit.lines else (), context)  # noqa: SLF001
+    warehouses = allocation.candidate_warehouses(edited, needed if edit.bundles else (), context)
     remaining = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
-    available = _available(edited, edit, warehouses, Quantities(), context)
+    available = _available(edited, edit, warehouses, context)
     released, parcels, reduced = Quantities(), [], []
     for assignment in view.order.assignments:
         if (rest := remaining.get(assignment.fulfillment_id)) is None:
             continue
         change = _change_parcel(edited, assignment, subtract_units(assignment.units, rest), needed, available)
         needed = subtract_units(needed, change.after + change.added)
-        released.update(_quantities(change.warehouse, change.removed))
-        released.subtract(_quantities(change.warehouse, change.added))
+        if not context.policy.setup_of(change.warehouse).untracked:
+            released.update(_quantities(change.warehouse, change.removed))
         available.subtract(_quantities(change.warehouse, change.added))
         parcels.append(change)
         if contents := add_units(rest, change.after + change.added):
             reduced.append(replace(assignment, units=contents))
-    # Units that the order gives back stay its own if it needs them for a bundle that is not complete yet.
-    available = _available(edited, edit, warehouses, released, context)
-    available |= Quantities({key: quantity for key, quantity in released.items() if key in available})
+    # A bundle that could not be completed in a parcel may still need released units. No later order may take them.
+    claimed = released if _shortage(edit, needed, available) else Quantities()
+    available.update({key: quantity for key, quantity in claimed.items() if key in available})
     out_of_stock = _shortage(edit, needed, available) if context.warehouses else ()
-    claimed = Quantities({key: n for key, n in released.items() if not context.policy.setup_of(key[0]).untracked})
     kept = {assignment.fulfillment_id for assignment in reduced}
     event = replace(
         event,
         stood_down=tuple(name for name in event.stood_down if name not in kept),
         reduced=tuple(reduced),
-        backorders=_backorders(view.order, edit, needed, claimed if out_of_stock else Quantities()),
+        backorders=_backorders(view.order, edit, needed, claimed),
     )
     return EditPlan(event=event, parcels=tuple(parcels), out_of_stock=out_of_stock)
 
@@ -193,16 +190,15 @@ def _change_parcel(
 
 
 def _available(
-    view: OrderView, edit: orders.EditRequested, warehouses: Sequence[Warehouse], released: Quantities, context: Context
+    view: OrderView, edit: orders.EditRequested, warehouses: Sequence[Warehouse], context: Context
 ) -> Quantities:
-    """Return what the order can get of the SKUs that the edit adds, once `released` are back in stock."""
+    """Return what the order can get of the SKUs that the edit adds, besides the units that it already has."""
     added = {line.sku for line in edit.lines}
     demand = [units for units in view.order.to_plan() if units.sku in added]
     available = Quantities()
     for (warehouse, sku), units in allocation.available_units(view, demand, warehouses, context).items():
         if {(warehouse, sku), (warehouse, "")}.isdisjoint(view.order.excluded):
-            is_tracked = not context.policy.setup_of(warehouse).untracked
-            available[warehouse, sku] = max(0, units + released[warehouse, sku]) if is_tracked else units
+            available[warehouse, sku] = units
     return available
 
 
@@ -226,7 +222,7 @@ def _backorders(
     order: orders.Order, edit: orders.EditRequested, needed: Sequence[Units], claimed: Quantities
 ) -> tuple[orders.Backorder, ...]:
     """Keep the backorders that are still needed. Added lines take over the others of their SKU, and `claimed` units."""
-    limits, backorders, unused = by_line(needed), [], +claimed
+    limits, backorders, unused = by_line(needed), [], claimed.copy()
     for backorder in order.backorders:
         units = backorder.units
         quantity = min(units.quantity, limits[units.line])

@@ -138,7 +138,7 @@ def _explain(command: EditOrder, effect: Effect) -> Iterator[tuple[str, str]]:
 
 def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
     for amount, text in (
-        (effect.surcharge, "is charged to the payment token at once. If that fails, the order stays as it is"),
+        (effect.surcharge, "is charged to the payment token. If that fails, the order stays as it is"),
         (effect.settled, f"is recorded as paid by {command.paid_by}"),
         (effect.released, "of the authorization is released"),
         (effect.refunded, f"is refunded {effect.refund_condition}".strip()),
@@ -150,7 +150,7 @@ def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
 
 def _stock(effect: Effect) -> Iterator[str]:
     if effect.units:
-        yield "Any stock that is allocated to the removed units is released."
+        yield "Any stock that is allocated to the removed units is released, unless the order still needs it."
     if effect.out_of_stock:
         yield f"Out of stock: {_listed(effect.out_of_stock)}. The order's shipping policy applies."
     elif effect.added:
@@ -160,7 +160,8 @@ def _stock(effect: Effect) -> Iterator[str]:
 def _parcels(effect: Effect) -> Iterator[str]:
     for number in effect.changed_parcels:
         yield f"The contents of parcel {number} change, so do not use a label that you printed for it."
-    if effect.added:
+    keeps_goods = sorted((u.sku, u.quantity) for u in effect.units) == sorted((u.sku, u.quantity) for u in effect.added)
+    if effect.added and not keeps_goods:
         yield "The new units join a waiting parcel where they can, which then gets a new label."
     elif not effect.changed_parcels:
         yield "The contents of the parcels stay the same."
