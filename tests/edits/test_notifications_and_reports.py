@@ -20,6 +20,7 @@ from orderwright.domain.outside import PaymentCaptured
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.ordinals import Email, Template, parse_email
+from orderwright.domain.process.steps.context import Context
 from orderwright.domain.process.steps.notifications import begin_notify
 from tests.infrastructure.gateways.mail.test_rendering import render
 from tests.returns.shop import ReturnsShop
@@ -50,7 +51,7 @@ def emails(shop, language="en"):
     for event in events:
         if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
             key = JobKey(order_id="o1", step=event.step, part=event.part, ordinal=event.ordinal)
-            request = begin_notify(shop.view("o1"), key, None).request
+            request = begin_notify(shop.view("o1"), key, Context(now=shop.store.now())).request
             result.append((request.template, render(request.template, dict(request.facts), language=language).text))
     return result
 

@@ -12,9 +12,12 @@ from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
+from orderwright.domain.order import editing
 from orderwright.domain.process.goods_checks import is_packed
+from orderwright.domain.process.steps import allocation, edit_goods
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.shipping import CustomsEntry
+from orderwright.domain.streams import order_stream
 from tests.bundles.shop import CUP, SET, SHIPPING, BundleShop, submission
 from tests.edits.test_edits import TOKEN, edit, finish, pick_list
 from tests.goods.warehouse import POLL_INTERVAL, Carrier
@@ -103,6 +106,23 @@ def test_only_the_unshipped_units_of_a_line_get_the_new_price(shop):
     edit(shop, swap=CHEAPER)
     assert (pick_list(shop), shop.items()) == ({2: {"lamp": 1}}, [])
     assert finish(shop) == ("delivered", 2900 + SHIPPING)
+
+
+def test_a_box_that_leaves_after_an_earlier_release_cancelled_its_parcel_fulfills_the_order(shop, monkeypatch):
+    def apply_as_in_format_14(view, request, context):
+        edited = ((order_stream("o1"), (editing.apply(view.order, request, view.handed_over(), context.now),)),)
+        return edited + allocation.end_plans(view, edited, context)
+
+    shop.fill(lamp=2)
+    shop.order(LAMP)
+    shop.do(c.PackParcel("o1", lines={1: 1}))
+    monkeypatch.setattr(edit_goods, "apply", apply_as_in_format_14)
+    edit(shop, swap=CHEAPER)
+    assert pick_list(shop) == {2: {"lamp": 1}}
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert (pick_list(shop), shop.stock("lamp").on_hand, shop.amounts("captures")) == ({}, 1, [900 + SHIPPING])
+    shop.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    assert shop.take_back("o1", {2: 1}).refunded.amount == 900
 
 
 def test_a_pending_check_of_the_box_survives_a_new_price(shop):
