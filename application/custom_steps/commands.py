@@ -13,7 +13,7 @@ from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import signals
-from orderwright.domain.process.custom_steps.progress import tasks
+from orderwright.domain.process.custom_steps.progress import is_undoing, tasks
 from orderwright.domain.process.steps.context import Changes
 from orderwright.domain.process.steps.custom_steps import record
 
@@ -128,6 +128,8 @@ class CompleteStep(_StepCommand):
 class SkipStep(_StepCommand):
     """Let an order continue without a custom step, or without the step's failing `undo`.
 
+    If a worker is calling the `undo`, the order waits for the end of that call.
+
     Args:
         order_id: The shop's order ID.
         name: The step's name.
@@ -153,14 +155,26 @@ class SkipStep(_StepCommand):
             self._require_current(view, parcel)
         if run.status == "done":
             raise TooLate("the step is already done")
+        task = signals.find_task(view, self.name, parcel)
+        awaits_undo = task is not None and is_undoing(view, task)
+        if awaits_undo and run.undo_skipped:
+            raise TooLate("the undo is already skipped, and the order continues once no worker is calling it")
         note = context.encrypt(view, self.note)
         event = CustomStepSignaled(
-            name=self.name, parcel=parcel, outcome="skipped", by=context.actor, note=note, at=context.now
+            name=self.name,
+            parcel=parcel,
+            outcome="skipped",
+            by=context.actor,
+            note=note,
+            awaits_undo=awaits_undo,
+            at=context.now,
         )
         return record(view, event)
 
     def notice(self, after: OrderView) -> str:
         runs = [task.run for task in tasks(after) if task.step.name == self.name and self.parcel in {None, task.parcel}]
+        if any(run.undo_skipped and run.repeats for run in runs):
+            return "only the undo was skipped, so the step runs again; you can skip that run once the undo has ended"
         if any(run.number > 1 and run.status == "planned" for run in runs):
             return "only the undo was skipped, so the step runs again; to prevent that, skip it once more"
         return super().notice(after)

@@ -19,12 +19,15 @@ def build_append_request(
     other_versions: Mapping[str, int],
 ) -> AppendRequest:
     """Return a request that stores the events and updates the jobs. `other_versions` adds version checks."""
+    # The store replaces a job unless it is running. A skipped undo thus no longer waits for its circuit breaker.
+    replaced = {key for key, job in before.desired_jobs.items() if after.is_skipped_undo(key) and job.dependency}
+    kept = (before.desired_jobs.keys() & after.desired_jobs.keys()) - replaced
     return AppendRequest(
         lock=before.view.order_id,
         expected={stream: 0 for stream, _ in events} | dict(before.view.versions) | dict(other_versions),
         events=events,
         meta=meta,
-        new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in before.desired_jobs),
-        dropped=sorted(before.desired_jobs.keys() - after.desired_jobs.keys()),
+        new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in kept),
+        dropped=sorted(before.desired_jobs.keys() - kept),
         due_now=after.expedited(before),
     )

@@ -20,6 +20,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived, StepFailed, steps
+from orderwright.domain.process.custom_steps.progress import task_of
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.steps import Context, StepResult
 from orderwright.domain.process.steps.context import require_placed
@@ -68,6 +69,11 @@ class LoadedOrder(Struct, frozen=True, kw_only=True):
         """Derive the required jobs from the view."""
         desired_jobs = {desired.key: desired for desired in processes.react(view, policy)}
         return cls(view=view, desired_jobs=desired_jobs, traceparent=traceparent)
+
+    def is_skipped_undo(self, key: JobKey) -> bool:
+        """Return whether the job only remains to wait for the end of an undo that an operator has skipped."""
+        task = task_of(self.view, key.part, key.ordinal) if key.step is Step.UNDO else None
+        return task is not None and task.run.undo_skipped
 
     def expedited(self, before: Self) -> list[str]:
         """Return this order's ID in a list if its `allocate` job must run now, whenever its row says it is due.
@@ -193,7 +199,9 @@ class _OrderRunner:
     def conclude(self, job: Job, response: Answer | Exception) -> None:
         if isinstance(response, Exception):
             # Ignore errors of obsolete jobs. A job whose call may have taken effect never becomes obsolete.
-            if job.key in self._current().desired_jobs:
+            if self._current().is_skipped_undo(job.key):
+                self.begin(job)
+            elif job.key in self._current().desired_jobs:
                 self._handle_error(job, response)
             else:
                 self._skipped.add(job.key)

@@ -66,8 +66,11 @@ class CustomStepReturned(TimelineEvent, frozen=True, kw_only=True, omit_defaults
 class CustomStepSignaled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A person or another system reported the outcome of a custom step, or an operator skipped it.
 
-    `note` holds the data as JSON if the outcome is `done`, and otherwise the reason.
+    `note` holds the data as JSON if the outcome is `done`, and otherwise the reason. `awaits_undo` marks a skip while a
+    worker may be calling the step's `undo`. The run then ends with `CustomStepUndone` or `CustomStepReturned`.
     """
+
+    SCHEMA = 2
 
     name: str
     parcel: int
@@ -75,6 +78,7 @@ class CustomStepSignaled(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     outcome: Literal["done", "refused", "skipped"]
     by: str
     note: Note = ""
+    awaits_undo: bool = False
 
     def summary(self) -> str:
         return f"{_subject(self)} {'skipped' if self.outcome == 'skipped' else f'reported as {self.outcome}'}"

@@ -30,6 +30,7 @@ class Run(Struct, frozen=True, kw_only=True):
     - `calling`: the call has started, and its result is not recorded. A signal can end the run before that.
     - `signaled_early`: the run was reported as done before it started, so it makes its call but does not wait.
     - `repeats`: another run follows the undo.
+    - `undo_skipped`: the undo is not called again, but a call may still be in progress.
     - `reason`, `refusal`: why the call refused the order, and why a signal did. The latter is encrypted.
     - `inputs`: the data that the steps at earlier points had when the run started, by name.
     """
@@ -40,6 +41,7 @@ class Run(Struct, frozen=True, kw_only=True):
     calling: bool = False
     signaled_early: bool = False
     repeats: bool = False
+    undo_skipped: bool = False
     reason: str = ""
     refusal: Note = ""
     data: Note = ""
@@ -81,7 +83,7 @@ def _evolve_run(run: Run, event: RunEvent) -> Run:
             status: Status = "running" if event.calls else "done" if run.signaled_early else "waiting"
             return replace(run, status=status, started=event, calling=event.calls)
         case CustomStepReturned():
-            return _apply_result(replace(run, calling=False), event)
+            return _after_undo(run) if run.undo_skipped else _apply_result(replace(run, calling=False), event)
         case CustomStepSignaled():
             return _apply_signal(run, event)
         case CustomStepTimedOut():
@@ -109,7 +111,7 @@ def _apply_result(run: Run, event: CustomStepReturned) -> Run:
 
 def _apply_signal(run: Run, event: CustomStepSignaled) -> Run:
     if run.status == "undoing":  # only a skip is recorded
-        return _after_undo(run)
+        return replace(run, undo_skipped=True) if event.awaits_undo else _after_undo(run)
     if event.outcome != "done":
         return replace(run, status=event.outcome, reason="", refusal=event.note if event.outcome == "refused" else "")
     if run.started is None:
@@ -118,4 +120,4 @@ def _apply_signal(run: Run, event: CustomStepSignaled) -> Run:
 
 
 def _after_undo(run: Run) -> Run:
-    return Run(number=run.number + 1) if run.repeats else replace(run, status="cancelled")
+    return Run(number=run.number + 1) if run.repeats else replace(run, status="cancelled", undo_skipped=False)

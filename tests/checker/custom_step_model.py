@@ -20,6 +20,7 @@ class StepRun:
         calling: The call has no recorded result yet.
         early: The step was reported as done before it started.
         cause: Why the run was withdrawn.
+        undo_skipped: An operator skipped the undo, and the worker has not yet confirmed that no call is in progress.
     """
 
     number: int = 1
@@ -28,6 +29,7 @@ class StepRun:
     calling: bool = False
     early: bool = False
     cause: str = ""
+    undo_skipped: bool = False
 
 
 @dataclass(slots=True)
@@ -85,6 +87,8 @@ def _is_legal(event: Event, run: StepRun, step: Row | None, *, was_restored: boo
             subject = event.subject + (f"+{data['parcel']}" if data["parcel"] else "")
             expected = (f"{subject}:step:{step['name']}:{run.number}", step.get("has_run", False), "timeout_s" in step)
             return run.state == "new" and (data["key"], data["calls"], "deadline" in data) == expected
+        case "CustomStepReturned" if run.undo_skipped:
+            return (run.state, data["outcome"]) == ("undoing", "unknown")
         case "CustomStepReturned":
             return run.calling and (data["outcome"] != "unknown" or run.state not in ("running", "timed_out"))
         case "CustomStepTimedOut":
@@ -110,7 +114,7 @@ def _next_run(run: StepRun, event: Event) -> StepRun:  # noqa: PLR0911 - one cas
             return replace(run, state=data["outcome"], calling=False)
         case "Returned", "pending" if run.state == "running" or (run.state == "timed_out" and run.early):
             return replace(run, state=accepted, calling=False)
-        case "Returned", _:
+        case "Returned", _ if not run.undo_skipped:
             return replace(run, calling=False)
         case "TimedOut", _:
             return replace(run, state="skipped" if data["action"] == "continue" else "timed_out")
@@ -120,6 +124,8 @@ def _next_run(run: StepRun, event: Event) -> StepRun:  # noqa: PLR0911 - one cas
             return replace(run, state="new", early=True)
         case "Signaled", _ if run.state != "undoing":
             return replace(run, state=data["outcome"])
+        case "Signaled", _ if data.get("awaits_undo"):
+            return replace(run, undo_skipped=True)
         case _ if data.get("cause", run.cause) == "cancelled":
             return replace(run, state="cancelled", calling=False)
         case _:

@@ -492,6 +492,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
         "keys": [{**SHAPES["PaymentKeysReserved"]["keys"][0], "request_digest?": "nonblank"}],
     },
     "EditRequested": {**SHAPES["EditRequested"], "paid_by_note?": "text or encrypted"},
+    "CustomStepSignaled": {**SHAPES["CustomStepSignaled"], "awaits_undo?": "flag"},
     "DisputeDecided": {**SHAPES["DisputeDecided"], "refund?": "nonblank"},
     "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
     "FulfillmentCreated": {

@@ -13,6 +13,7 @@ from prometheus_client import CollectorRegistry
 from typer.testing import CliRunner
 
 from orderwright import CustomStep, StepResult
+from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import load
@@ -47,9 +48,11 @@ class Installation:
         self.calls, self.hanging, self.gate = [], [], threading.Event()
         self.is_broken = True
 
-    def start(self, *, concurrency=None, cooperative=False, **values):
+    def start(self, *, concurrency=None, undo=None, cooperative=False, **values):
         for name in ("erp", "approval"):
-            step = CustomStep(name, before="allocate", run=self.run, when=self.when(name), concurrency=concurrency)
+            step = CustomStep(
+                name, before="allocate", run=self.run, undo=undo, when=self.when(name), concurrency=concurrency
+            )
             self.monkeypatch.setitem(globals(), name, step)
         steps = [f"{__name__}:erp", f"{__name__}:approval"]
         self.monkeypatch.setenv("ORDERWRIGHT_DATABASE_URL", self.database)
@@ -165,6 +168,30 @@ def test_an_operator_can_open_the_breaker_of_a_step_that_was_never_called(site):
     assert not [key for key in site.calls if ":erp:" in key]
     cli("breakers", "auto", "step:erp", "--reason", "finished")
     site.await_delivery(stuck)
+
+
+def test_a_skipped_undo_does_not_wait_for_the_steps_open_breaker(site):
+    site.start(undo=site.run)
+    [order_id] = site.submit("refused", "erp", "refused")
+    await_that(lambda: [step.status for step in site.client.get_order(order_id).steps] == ["refused"])
+    cli("breakers", "open", "step:erp", "--reason", "maintenance")
+    await_that(lambda: "step:erp" in site.worker.calls._breakers.unhealthy())
+    cli("steps", "retry", order_id, "erp")
+    site.client.execute(CancelOrder(order_id))
+    cli("steps", "skip", order_id, "erp", "--reason", "undone by hand")
+    await_that(lambda: site.client.get_order(order_id).outcome == "cancelled")
+    assert site.calls == [f"{order_id}:step:erp:1"]
+
+
+def test_a_person_hears_of_an_open_breaker_although_it_delays_the_steps_timeout(site):
+    site.start()
+    cli("breakers", "open", "step:erp", "--reason", "maintenance")
+    await_that(lambda: "step:erp" in site.worker.calls._breakers.unhealthy())
+    site.submit("stuck", "erp", count=2)
+    site.await_other_orders()
+    [item] = json.loads(cli("attention", "list", "-o", "json"))
+    assert item["problem"].startswith("The step:erp breaker is forced open")
+    assert item["problem"].endswith("2 jobs waiting")
 
 
 def test_an_order_that_always_fails_gets_a_dead_letter_that_names_the_step_and_the_error(site):

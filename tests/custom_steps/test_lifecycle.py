@@ -153,6 +153,39 @@ def test_a_failing_call_is_a_dead_letter_with_the_users_error_and_is_still_undon
     assert (shop.calls[3:], shop.closed("o1"), shop.is_idle()) == ([UNDO], True, True)
 
 
+@pytest.mark.parametrize("reply", [None, TimeoutError(), StepResult.refused("too late")])
+def test_a_cancelled_order_waits_for_an_undo_that_is_skipped_during_its_call(shop, reply):
+    def skip_meanwhile():
+        shop.handler.execute(c.SkipStep("o1", name="erp", note="takes too long"), actor="staff")
+        meanwhile.extend(shop.statuses())
+        if isinstance(reply, Exception):
+            raise reply
+        return reply
+
+    meanwhile = []
+    shop.add_step()
+    shop.replies["undo"] = [skip_meanwhile]
+    shop.submit()
+    cancel(shop)
+    assert meanwhile == ["undoing"]  # which keeps the order open
+    assert (shop.calls, shop.closed("o1"), shop.is_idle()) == ([RUN, UNDO], True, True)
+
+
+def test_the_next_run_waits_for_an_undo_that_is_skipped_during_its_call(shop):
+    def skip_meanwhile():
+        shop.handler.execute(c.SkipStep("o1", name="erp", note="takes too long"), actor="staff")
+        jobs.extend(job.key.step for job in shop.store.runs())
+
+    jobs = []
+    shop.add_step()
+    shop.replies["run"] = [StepResult.refused("no credit")]
+    shop.replies["undo"] = [skip_meanwhile]
+    shop.submit()
+    shop.do(c.RetryStep("o1", name="erp"))
+    assert ("undo" in jobs, "custom" in jobs) == (True, False)
+    assert (shop.calls, shop.statuses()) == ([RUN, UNDO, "run o1:step:erp:2"], ["waiting"])
+
+
 def test_a_failing_undo_keeps_only_the_order_open_until_it_is_skipped(shop):
     shop.add_step(before="dispatch")
     shop.replies["undo"] = [StepResult.refused("already engraved")]

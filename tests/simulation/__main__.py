@@ -4,7 +4,8 @@
 --seed 123 --trace    print every step
 --seed 123 --minimize find the smallest scenario that still fails
 --seeds 10000         run this many seeds, starting at --first (default: 1), and print a summary
---custom-steps        add random custom steps and address changes to each scenario
+--custom-steps        add random custom steps and address changes to each scenario, not only to every third
+--no-custom-steps     add them to none
 """
 
 import argparse
@@ -15,7 +16,7 @@ from tests.simulation.minimize import describe, minimize
 from tests.simulation.parallel import run_seeds
 from tests.simulation.run import Outcome, simulate
 from tests.simulation.scenario import scenario_for
-from tests.simulation.step_scenarios import scenario_with_steps
+from tests.simulation.step_scenarios import mixed_scenario, scenario_with_steps
 from tests.simulation.trace import print_line
 
 TRACE_TAIL_LINES = 60
@@ -30,9 +31,9 @@ def run(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--seeds", type=int, default=1000)
     parser.add_argument("--first", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=0)
-    parser.add_argument("--custom-steps", action="store_true")
+    parser.add_argument("--custom-steps", action=argparse.BooleanOptionalAction)
     options = parser.parse_args(arguments)
-    factory = scenario_with_steps if options.custom_steps else scenario_for
+    factory = {True: scenario_with_steps, False: scenario_for, None: mixed_scenario}[options.custom_steps]
     if options.seed is None:
         return run_seeds(options.first, options.seeds, jobs=options.jobs, factory=factory)
     scenario = factory(options.seed)

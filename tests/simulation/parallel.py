@@ -15,8 +15,10 @@ from dataclasses import dataclass, field
 
 from tests.simulation.run import Outcome, simulate
 from tests.simulation.scenario import Scenario, scenario_for
+from tests.simulation.step_scenarios import scenario_with_steps
 from tests.simulation.trace import print_line
 
+_OPTIONS = {scenario_for: " --no-custom-steps", scenario_with_steps: " --custom-steps"}
 CHUNK_SIZE = 20
 MAX_REPORTED = 20
 ScenarioFactory = Callable[[int], Scenario]
@@ -80,7 +82,7 @@ def run_seeds(first: int, count: int, *, jobs: int = 0, factory: ScenarioFactory
         for outcome in outcomes:
             summary.add(outcome)
             if outcome.findings and len(summary.failures) <= MAX_REPORTED:
-                _report_failure(outcome, "" if factory is scenario_for else " --custom-steps")
+                _report_failure(outcome, _OPTIONS.get(factory, ""))
         _progress(summary, count, time.monotonic() - started)
     sys.stderr.write("\n")
     print_line(summary.text(time.monotonic() - started))

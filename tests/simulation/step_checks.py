@@ -96,6 +96,10 @@ class StepChecker:
         # A call ends with its process. One that outlasts the lease can overlap another, as the manual says.
         if any(other == key and self._holds_lease(*caller) for other, *caller in self._running):
             yield "overlaps another call"
+        step = key.rpartition(":")[0]
+        others = [(other, caller) for other, *caller in self._running if other != key and other.startswith(f"{step}:")]
+        if any(self._holds_lease(*caller) for _, caller in others):
+            yield "overlaps a call of the step's earlier run"
         order = replace(order, results={step: data for step, data in order.results.items() if step != name})
         if order != (first := self._received.setdefault(key, order)):
             yield f"gets {order} with {order.results}, but an earlier call got {first} with {first.results}"

@@ -12,6 +12,11 @@ MAX_ORDERS = 5
 MAX_OCCURRENCES = {"step action": 30, "address change": 6, "step outage": 2, "cancel": 3, "cancel a line": 3, "loss": 4}
 
 
+def mixed_scenario(seed: int) -> Scenario:
+    """Return a scenario with custom steps for every third seed. The others keep their larger number of orders."""
+    return scenario_for(seed) if seed % 3 else scenario_with_steps(seed)
+
+
 def scenario_with_steps(seed: int) -> Scenario:
     """Return the seed's scenario with one to four custom steps. It has fewer orders, so more actions hit each."""
     scenario, rng = scenario_for(seed), seeded_rng(seed, "custom steps")

@@ -34,7 +34,7 @@ def test_minimize_leaves_a_passing_scenario_unchanged() -> None:
 def test_failing_seed_exits_with_1_and_prints_the_violation(capsys: pytest.CaptureFixture[str]) -> None:
     with mutated("unused authorization is not voided"):
         seed = next(seed for seed in range(1, 50) if fails(scenario_for(seed)))
-        assert command.run(["--seed", str(seed)]) == 1
+        assert command.run(["--no-custom-steps", "--seed", str(seed)]) == 1
     assert "is open: stuck" in capsys.readouterr().out
 
 

@@ -27,7 +27,7 @@ def test_invariants_hold_under_random_faults(part: int) -> None:
     first = (run_seed() * len(PARTS) + part) * SEEDS_PER_PART
     outcomes = run_chunk(first, SEEDS_PER_PART)
     failures = [
-        f"{subject}: {description}\n    python -m tests.simulation --seed {outcome.seed} --trace"
+        f"{subject}: {description}\n    python -m tests.simulation --no-custom-steps --seed {outcome.seed} --trace"
         for outcome in outcomes
         for subject, description in outcome.findings[:1]
     ]

@@ -89,6 +89,11 @@ def is_calling(view: OrderView, task: Task) -> bool:
     return task.run.calling and (Step.CUSTOM, task.parcel, task.ordinal) not in view.process.failed
 
 
+def is_undoing(view: OrderView, task: Task) -> bool:
+    """Return whether a worker may be calling the step's `undo` now."""
+    return task.run.status == "undoing" and (Step.UNDO, task.parcel, task.ordinal) not in view.process.failed
+
+
 def awaits_signal(view: OrderView) -> bool:
     """Return whether a step waits for a person or another system, and so needs no job."""
     return any(task.run.status in {"waiting", "refused", "timed_out"} for task in tasks(view))

@@ -26,7 +26,7 @@ def custom_step_jobs(view: OrderView, *, can_close: bool) -> Iterator[DesiredJob
         if needs_result or is_calling(view, task):
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
         elif cause or run.status == "undoing":
-            yield _job(view, task, Step.UNDO, calls=task.step.has_undo)
+            yield _job(view, task, Step.UNDO, calls=task.step.has_undo and not run.undo_skipped)
         elif run.status == "planned" and _can_start(view, task, can_close=can_close):
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
         is_timed = run.status in {"running", "waiting"} and not (cause or view.order.cancelling)

@@ -95,6 +95,9 @@ def conclude_custom(view: OrderView, key: JobKey, response: outside.Answer, cont
 
 def begin_undo(view: OrderView, key: JobKey, context: Context) -> StepResult:
     task = _require_task(view, key)
+    if task.run.undo_skipped:  # no other attempt is in progress, because a job runs only once at a time
+        ended = CustomStepReturned(name=task.step.name, parcel=task.parcel, outcome="unknown", at=context.now)
+        return StepResult(changes=record(view, ended))
     cause, started = progress.withdrawal_cause(view, task), task.run.started
     request = _request(view, task, started, undo=True) if started and task.step.has_undo else None
     return StepResult(changes=_withdraw(view, task, cause, context) if cause else (), request=request)
