@@ -99,7 +99,7 @@ def obligations(view: OrderView) -> Iterator[str]:
     """Yield the reasons why a closed order still needs the customer's data."""
     name = _name(view)
     if owed := money_owed(view):
-        yield from (f"{name}: {item.problem} (once paid: {item.command})" for item in owed)
+        yield from (f"{name}: {item.problem}. {item.action} ({item.command})" for item in owed)
     elif any(share.is_owed() for refund in view.payment.refunds.values() for share in refund.shares.values()):
         yield f"{name} has a refund in progress"
     elif any(item.is_open() or item.label_call() for item in view.returns.by_number.values()):

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.actions import Action, ActionName
+from orderwright.domain.process.actions import Action, ActionName, Condition
 
 
 class Button(NamedTuple):
@@ -29,7 +29,9 @@ def buttons(actions: Iterable[Action]) -> list[Button]:
 def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
     """Return the route arguments for each thing that a button can refer to."""
     order = {"order_id": decode_id(action.order_id)}
-    lines = {f"line-{units.line}": units.quantity for units in action.units}
+    # Without units, the form suggests the whole parcel, and asks what an earlier refund was for.
+    lacking = action.units if action.when is Condition.PARCEL_LACKED_UNITS else ()
+    lines = {f"line-{units.line}": units.quantity for units in lacking}
     return {
         "": {},
         "order": order,

@@ -2,7 +2,9 @@
 
 import json
 import shlex
+from pathlib import Path
 
+import psycopg
 import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
@@ -92,6 +94,32 @@ def test_a_lost_parcel_of_a_closed_order_is_listed_until_its_goods_are_refunded(
     assert (item.amount.amount, item.since) == (3000, before.since)
     operator.run(item.command)
     assert (operator.items(), operator.alerts()) == ([], set())
+
+
+def test_the_list_prints_a_command_for_each_action_with_its_condition(operator):
+    operator.place()
+    operator.run("orders hold o1 --reason INCORRECT_ADDRESS")
+    operator.items()
+    assert [line.strip() for line in operator.run("attention list").stdout.splitlines()[2:]] == [
+        "orderwright orders change o1 --ship-to FILE",
+        "orderwright orders cancel o1 --reason other",
+        "orderwright orders release o1 --reason INCORRECT_ADDRESS  # if the goods must ship regardless",
+        "orderwright attention dismiss o1 hold-1 --reason ...",
+    ]
+    [row] = json.loads(operator.run("attention list --json").stdout)
+    assert row["actions"][0] == {"name": "change_address", "when": None, "command": row["command"]}
+
+
+def test_an_item_of_an_earlier_release_keeps_its_command_until_the_projector_recomputes_it(operator):
+    operator.place()
+    operator.run("orders hold o1")
+    [item] = operator.items()
+    with psycopg.connect(operator.database) as connection:
+        connection.execute("ALTER TABLE attention_items_v1 DROP COLUMN actions")
+        connection.execute((Path(__file__).parents[3] / "migrations/0074_attention_actions.sql").read_bytes())
+    assert item.command in operator.run("attention list").stdout
+    assert "hold OTHER" in operator.run("orders list --stuck").stdout
+    assert operator.items() == [item]
 
 
 def test_a_dismissal_is_audited_survives_a_replay_and_does_not_hide_the_next_hold(operator):

@@ -1,11 +1,14 @@
 """Returns, exchanges and reshipments through the dashboard's forms."""
 
 import csv
+from urllib.parse import urlencode
 
 import pytest
 
 from orderwright import commands
-from orderwright.domain.values import OrderLine
+from orderwright.domain.process.actions import Action, ActionName, Condition
+from orderwright.domain.values import OrderLine, Units
+from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.entrypoints.web.dashboard.browser import ParsedPage
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive
@@ -99,3 +102,26 @@ def test_reports_list_returned_units_and_link_replacements(shop, admin):
         ("replaced", "1", "0.00", "0.00", "o1-R2"),
     ]
     assert report("shipments", "order_id", "original_order_id") == [("o1", ""), ("o1-R2", "o1")]
+
+
+def test_the_button_for_lacking_units_suggests_only_those(admin):
+    units = (Units(line=1, sku="cup", quantity=1),)
+    [button] = buttons(
+        [Action(ActionName.RESHIP_PARCEL, "o1", parcel=1, units=units, when=Condition.PARCEL_LACKED_UNITS)]
+    )
+    review = admin.review(
+        f"/resolve-parcel/1/o1?{urlencode(button.arguments)}",
+        "/resolve-parcel/1/",
+        problem="lost",
+        resolution="replace",
+    )
+    assert "Replace 1 x cup" in text(review)
+
+
+def test_the_buttons_of_a_lost_parcel_open_their_forms(shop, admin, database):
+    shop.handler.execute(commands.RefundOrder("o1", amount=100), actor="staff")
+    shop.handler.execute(commands.RecordDelivery("o1", parcel=1, outcome="lost", correct=True), actor="staff")
+    catch_up(database)
+    links = [link for link in admin.page("/attention").links if link.startswith(("/resolve-parcel/", "/dismiss/"))]
+    assert links == ["/resolve-parcel/1/o1", "/dismiss/o1?item=parcel-1"]
+    assert [admin.get(link).status_code for link in links] == [200, 200]
