@@ -202,8 +202,9 @@ def test_an_order_that_always_fails_gets_a_dead_letter_that_names_the_step_and_t
     assert Counter(site.calls)["bad0:step:erp:1"] == 2
     first, second = letters["bad0"], letters["bad1"]
     assert first["reason"].startswith("Transient: `run` of the step erp raised ValueError at test_isolation.py:")
-    assert first["reason"].endswith("unknown cost center")
+    assert first["reason"].endswith(": [encrypted note]")
     shown = cli("dlq", "show", first["id"])
+    assert "unknown cost center" in shown
     assert all(
         text in shown for text in ("would run the step erp", "failed to run the step erp", "steps skip bad0 erp")
     )

@@ -37,7 +37,14 @@ class SimulatedCallPool:
     def __init__(self, worker: "Worker") -> None:
         self._worker = worker
         self._incarnation = worker.incarnation
-        self._threads = CallDispatcher(self, self._deliver, threads=0, breakers=worker.breakers, clock=worker.monotonic)
+        self._threads = CallDispatcher(
+            self,
+            self._deliver,
+            threads=0,
+            breakers=worker.breakers,
+            clock=worker.monotonic,
+            encrypt_note=worker.world.ports.encrypt_note,
+        )
 
     def submit(self, call: Call) -> None:
         delay = self._worker.rng.uniform(0.001, 0.05)

@@ -773,6 +773,7 @@ _HANDLERS: Mapping[str, Callable[[Order, str, Any], None]] = {
     "StepFailed": _failed,
     "StepRetried": _retried,
     "DelayEmailPrepared": _require_placed,
+    "ServiceMessageReceived": _require_placed,
     "StepDiscarded": _require_placed,
     "StepRestored": _require_placed,
     "CustomStepsPlanned": _require_placed,  # `step_checks` checks these events
